@@ -18,7 +18,7 @@ func (q *request) down() Result {
 			done = append(done, step)
 		} else if r.Code != genl.SSAlreadyStandalone {
 			r.Info = append([]string{step.failed}, r.Info...)
-			r.Info = append(r.Info, takeBack(done)...)
+			r.Info = append(r.Info, rollBack(done)...)
 			return r
 		}
 	}
@@ -38,7 +38,7 @@ type downStep struct {
 }
 
 // rollBack undoes steps, the last one first. It returns a line for the administrator if that fails.
-func takeBack(steps []downStep) []string {
+func rollBack(steps []downStep) []string {
 	const advice = "The resource is partly down. Repeat the command, or bring it up again with 'urbdadm adjust'."
 	for _, step := range slices.Backward(steps) {
 		if step.undo == nil {

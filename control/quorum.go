@@ -9,7 +9,7 @@ import (
 // Quorum returns the quorum that is in force, as a value of that option. Where the option is left out, that is a majority
 // for as long as the daemon counts votes.
 func (r *Resource) Quorum() int32 {
-	countsVotes := func(d Device) bool { return d.Stats.Promise == "urbd" || d.Stats.Promise == "drbd" }
+	countsVotes := func(d Device) bool { return d.Stats.Guarantee == "urbd" || d.Stats.Guarantee == "drbd" }
 	if r.Opts.QuorumIsUnset() && slices.ContainsFunc(r.Devices, countsVotes) {
 		return genl.QuorumMajority
 	}

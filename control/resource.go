@@ -121,26 +121,26 @@ func (q *request) forgetPeer() Result {
 		return Result{Code: genl.ErrInvalidPeerNodeID, Info: r.Info}
 	}
 	peer := Peer{q.res.Name, uint32(p.PeerNodeID)}
-	if backend, ok := q.backend.(keyKeeper); ok && p.OnlyKey {
+	if backend, ok := q.backend.(keyForgetter); ok && p.OnlyKey {
 		return backend.ForgetKey(q.ctx, peer)
 	}
 	if q.res.Connection(peer.NodeID) != nil {
 		return Code(genl.ErrNetConfigured)
 	}
-	if backend, ok := q.backend.(recordKeeper); ok && p.KeepRecord {
+	if backend, ok := q.backend.(peerForgetter); ok && p.KeepRecord {
 		return backend.ForgetPeerKeepingRecord(q.ctx, peer)
 	}
 	return q.backend.ForgetPeer(q.ctx, peer)
 }
 
 // keyForgetter is a Backend that recognises its peers by their keys.
-type keyKeeper interface {
+type keyForgetter interface {
 	// ForgetKey has a resource accept the next machine that connects as a peer.
 	ForgetKey(ctx context.Context, p Peer) Result
 }
 
-// recordKeeper is a Backend whose volumes may have a record.
-type recordKeeper interface {
+// peerForgetter is a Backend whose volumes may have a record.
+type peerForgetter interface {
 	// ForgetPeerKeepingRecord is ForgetPeer, but never ends a record.
 	ForgetPeerKeepingRecord(ctx context.Context, p Peer) Result
 }

@@ -13,33 +13,35 @@ import (
 // in a file on each node with a disk.
 type Restore struct {
 	// Version orders the versions of this record. It is 0 if there has been no restore.
-	Turn int64 `json:"turn,omitempty"`
+	Version int64 `json:"turn,omitempty"`
 	// Volumes lists the volumes that have only a part of the backup. It is empty once the restore has ended, or has
 	// been given up.
 	Volumes []int `json:"volumes,omitempty"`
 
-	Node   string `json:"node,omitempty"`    // Where the command was given.
-	Folder string `json:"folder,omitempty"`  // The backup destination, as that node reaches it.
-	State  string `json:"state,omitempty"`   // The name of the backup.
-	Holder string `json:"holder,omitempty"`  // The name under which the backup is pinned at its destination, if it is.
-	IsPart bool   `json:"is-part,omitempty"` // The command has named one volume of several.
+	Node        string `json:"node,omitempty"`    // Where the command was given.
+	Destination string `json:"folder,omitempty"`  // The backup destination, as that node reaches it.
+	Backup      string `json:"state,omitempty"`   // The name of the backup.
+	PinName     string `json:"holder,omitempty"`  // The name under which the backup is pinned at its destination, if it is.
+	IsPart      bool   `json:"is-part,omitempty"` // The command has named one volume of several.
 	// IsDestinationReadOnly says that the restore writes nothing to the destination, which belongs to another site.
-	LeavesFolder bool `json:"leaves-folder,omitempty"`
+	IsDestinationReadOnly bool `json:"leaves-folder,omitempty"`
 
 	// WhyUnknown says why this node does not know whether a restore is unfinished. It is neither stored nor taken from
 	// a peer.
-	Doubt string `json:"doubt,omitempty"`
+	WhyUnknown string `json:"doubt,omitempty"`
 }
 
 // IsUnfinished reports whether any volume may have only a part of the backup.
-func (r Restore) IsUnfinished() bool { return len(r.Volumes) > 0 || r.Doubt != "" }
+func (r Restore) IsUnfinished() bool { return len(r.Volumes) > 0 || r.WhyUnknown != "" }
 
 // Has reports whether this volume may have only a part of the backup.
-func (r Restore) Has(volume int) bool { return slices.Contains(r.Volumes, volume) || r.Doubt != "" }
+func (r Restore) Has(volume int) bool {
+	return slices.Contains(r.Volumes, volume) || r.WhyUnknown != ""
+}
 
 // Refusal says why nobody may use the resource, and what to do. It is for a restore that is unfinished.
 func (r Restore) Refusal(resource string) string {
-	what := cmp.Or(r.Doubt, fmt.Sprintf("a restore of the backup %s has not ended, so %s has only a part of it", r.State, resource))
+	what := cmp.Or(r.WhyUnknown, fmt.Sprintf("a restore of the backup %s has not ended, so %s has only a part of it", r.Backup, resource))
 	return fmt.Sprintf("%s. 'urbdadm health %s' says how to finish the restore, or to give it up", what, resource)
 }
 
@@ -64,8 +66,8 @@ func (r *Resource) Restore() (f RestoreFacts) {
 	return f
 }
 
-// restoreKeeper is a Backend that remembers restores. Its methods return at once.
-type restoreKeeper interface {
+// restoreTracker is a Backend that remembers restores. Its methods return at once.
+type restoreTracker interface {
 	// SetRestore stores next as the new record. next.Version has to be that of the record which it replaces.
 	SetRestore(resource string, next Restore) Result
 	// AdmitRestorer lets clients of the NBD sockets in for a few seconds although a restore is unfinished, or ends that.
@@ -74,7 +76,7 @@ type restoreKeeper interface {
 
 // restore answers CmdRestore.
 func (q *request) restore() Result {
-	backend, ok := q.backend.(restoreKeeper)
+	backend, ok := q.backend.(restoreTracker)
 	if !ok {
 		return Fail(genl.ErrInvalidRequest, "this daemon remembers no restores")
 	}

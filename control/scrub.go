@@ -20,13 +20,13 @@ type Scrubs struct {
 	// Complete is the last scrub that has compared every block on all configured disks.
 	Complete *Scrub `json:"complete,omitempty"`
 	// OneOff is the last one-off job: an --undo, --bring-back, --give-up, or --keep of a range.
-	Errand *Scrub `json:"errand,omitempty"`
+	OneOff *Scrub `json:"errand,omitempty"`
 }
 
 // LastSaved returns where the blocks are saved that the last repair has overwritten. That repair may have been a
 // one-off job.
 func (all Scrubs) LastSaved() (last ScrubSaved) {
-	for _, s := range []*Scrub{all.Errand, all.Latest} {
+	for _, s := range []*Scrub{all.OneOff, all.Latest} {
 		if s == nil || s.Saved.ID < last.ID {
 			continue
 		}
@@ -64,8 +64,8 @@ type ScrubOptions struct {
 	Keep   *uint8 `json:"keep,omitempty"`   // The copy of this node wins. With Undo it is the copy that comes back.
 	Many   bool   `json:"many,omitempty"`   // The repair goes on however many blocks differ.
 
-	Undo   uint64      `json:"undo,omitempty"`    // The ID of the scrub whose repairs are taken back.
-	GiveUp *ScrubPlace `json:"give-up,omitempty"` // The block that is written with zeroes if no good disk can read it.
+	Undo   uint64         `json:"undo,omitempty"`    // The ID of the scrub whose repairs are taken back.
+	GiveUp *ScrubPosition `json:"give-up,omitempty"` // The block that is written with zeroes if no good disk can read it.
 
 	// KeepPart is Keep for a range. It has a key of its own, so that no program takes it for a Keep of the whole resource.
 	KeepPart *ScrubKeepPart `json:"keep-part,omitempty"`
@@ -77,25 +77,25 @@ type ScrubOptions struct {
 // ScrubKeepPart names a range in which the copy of a node wins. Where no good disk can read a block, that node's disk may be
 // Inconsistent.
 type ScrubKeepPart struct {
-	ScrubPlace
+	ScrubPosition
 	Bytes uint64 `json:"bytes"`
 	Node  uint8  `json:"node"`
 }
 
-// IsErrand reports whether the options ask for work on some blocks, and not for a pass over all.
-func (o ScrubOptions) IsErrand() bool {
+// IsOneOff reports whether the options ask for work on some blocks, and not for a pass over all.
+func (o ScrubOptions) IsOneOff() bool {
 	return o.Undo != 0 || o.GiveUp != nil || o.BringBack != nil || o.KeepPart != nil
 }
 
 // ScrubBringBack names a block that the resync after a crash has saved.
 type ScrubBringBack struct {
-	ScrubPlace
+	ScrubPosition
 	Node       uint8 `json:"node"`                  // The node that has saved its own copy.
 	IsReversed bool  `json:"is-reversed,omitempty"` // The copy of the resync's source comes back.
 }
 
 // ScrubPosition is a byte offset in one volume of a resource.
-type ScrubPlace struct {
+type ScrubPosition struct {
 	Volume uint32 `json:"volume"`
 	Offset uint64 `json:"offset"`
 }
@@ -112,13 +112,13 @@ type Scrub struct {
 	// HadPrimary says that the scrub has run on the only Primary. Without one it can only report.
 	HadPrimary bool `json:"had-primary,omitempty"`
 	// IsRepairing says that all blocks have been compared, and that a second pass repairs those that differ.
-	IsRepairing bool       `json:"is-repairing,omitempty"`
-	Position    ScrubPlace `json:"position"` // The present pass has done all that comes before.
-	Done        uint64     `json:"done"`     // The bytes before Position.
-	Total       uint64     `json:"total"`    // The bytes of all volumes.
+	IsRepairing bool          `json:"is-repairing,omitempty"`
+	Position    ScrubPosition `json:"position"` // The present pass has done all that comes before.
+	Done        uint64        `json:"done"`     // The bytes before Position.
+	Total       uint64        `json:"total"`    // The bytes of all volumes.
 
 	Differing uint64 `json:"differing,omitempty"` // The readable copies were found to differ.
-	Mended    uint64 `json:"mended,omitempty"`    // A copy was unreadable, and was written again from the others.
+	Rewritten uint64 `json:"mended,omitempty"`    // A copy was unreadable, and was written again from the others.
 	Repaired  uint64 `json:"repaired,omitempty"`  // A readable copy was saved and overwritten, or has come back by an undo.
 	Left      uint64 `json:"left,omitempty"`      // The copies still differ, or one is still unreadable.
 	// Blocks are the first of those that are left. Neighbours with the same fault are joined.
@@ -135,33 +135,33 @@ type Scrub struct {
 
 // ScrubChecksums is the part of the stored checksums in a scrub.
 type ScrubChecksums struct {
-	Nodes   uint32 `json:"nodes"`             // The nodes whose disks keep checksums.
-	Learnt  uint64 `json:"learnt,omitempty"`  // The bytes of the ranges in which a disk has got checksums that it lacked.
-	Lacking uint64 `json:"lacking,omitempty"` // The bytes of the ranges in which the copies are equal, and a disk still lacks some.
+	Nodes      uint32 `json:"nodes"`             // The nodes whose disks keep checksums.
+	Backfilled uint64 `json:"learnt,omitempty"`  // The bytes of the ranges in which a disk has got checksums that it lacked.
+	Lacking    uint64 `json:"lacking,omitempty"` // The bytes of the ranges in which the copies are equal, and a disk still lacks some.
 
-	Mended   uint64 `json:"mended,omitempty"`    // Those of Scrub.Rewritten in which a copy failed its checksum.
-	MendedOn uint32 `json:"mended-on,omitempty"` // The nodes that had those copies.
+	Rewritten   uint64 `json:"mended,omitempty"`    // Those of Scrub.Rewritten in which a copy failed its checksum.
+	RewrittenOn uint32 `json:"mended-on,omitempty"` // The nodes that had those copies.
 }
 
 // ScrubVersion says which of two records of a scrub is the newer one. The fields are compared in their order.
 type ScrubVersion struct {
-	ID    uint64 `json:"id"`    // It names the scrub. A later scrub has a higher one.
-	Order uint32 `json:"order"` // It counts the commands that have stopped the scrub or gone on with it.
-	Turn  uint32 `json:"turn"`  // It counts how often a daemon has taken the scrub up.
-	Node  uint8  `json:"node"`  // The node that runs the scrub, or has run it last.
-	Step  uint64 `json:"step"`  // It counts the reports of progress.
+	ID        uint64 `json:"id"`    // It names the scrub. A later scrub has a higher one.
+	Order     uint32 `json:"order"` // It counts the commands that have stopped the scrub or gone on with it.
+	Takeovers uint32 `json:"turn"`  // It counts how often a daemon has taken the scrub up.
+	Node      uint8  `json:"node"`  // The node that runs the scrub, or has run it last.
+	Step      uint64 `json:"step"`  // It counts the reports of progress.
 }
 
 // ScrubBlocks are neighbouring blocks that a scrub has left as they were.
 type ScrubBlocks struct {
-	ScrubPlace
+	ScrubPosition
 	Bytes      uint64 `json:"bytes"`
 	Differs    bool   `json:"differs,omitempty"`    // The readable copies differ.
 	Outvoted   uint32 `json:"outvoted,omitempty"`   // The nodes that differ from a majority. There are none without a majority.
 	Unreadable uint32 `json:"unreadable,omitempty"` // The nodes whose disks cannot read the blocks.
 	IsLost     bool   `json:"is-lost,omitempty"`    // No good disk can read the blocks.
 
-	Rotten     uint32 `json:"rotten,omitempty"`      // Those of Unreadable whose copies fail their checksums.
+	Corrupt    uint32 `json:"rotten,omitempty"`      // Those of Unreadable whose copies fail their checksums.
 	ByChecksum bool   `json:"by-checksum,omitempty"` // There is no majority. Outvoted differs from a copy that fits its checksum.
 }
 

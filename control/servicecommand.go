@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
-// serviceTeller is a Backend that passes the notes of a promoter on to the peers.
-type serviceTeller interface {
+// serviceNoteSender is a Backend that passes the notes of a promoter on to the peers.
+type serviceNoteSender interface {
 	TellService(resource string, note jsontext.Value) Result
 }
 
@@ -29,7 +29,7 @@ func (c *Control) hint(resource string) {
 
 // tellService answers CmdTellService. It needs only the name of the resource, which spares an idle engine a snapshot.
 func (q *request) tellService() Result {
-	backend, ok := q.backend.(serviceTeller)
+	backend, ok := q.backend.(serviceNoteSender)
 	if !ok {
 		return Fail(genl.ErrInvalidRequest, "this daemon passes on no notes of a service")
 	}

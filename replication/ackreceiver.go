@@ -59,7 +59,7 @@ func (c *Core) onNegAck(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	if c.isCluster() {
-		p.dev.lineage.PeerFailedWrite() // The peer's new disk state comes on the other stream, perhaps later.
+		p.dev.gens.PeerFailedWrite() // The peer's new disk state comes on the other stream, perhaps later.
 	} else if c.role == state.Primary && p.disk == state.UpToDate {
 		// The peer has lost its disk. The P_STATE that says so comes on the other stream, and may never arrive. If we
 		// crash before it does, the generations must show that we have writes which that disk lacks.

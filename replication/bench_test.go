@@ -106,8 +106,8 @@ func (t *twin) round() bool {
 		if fx.Disk[i].Buf.Kind == BufAlloc {
 			ev.Buf = 1
 		}
-		if fx.Disk[i].Sum != "" {
-			ev.Sum = benchSum
+		if fx.Disk[i].DigestAlg != "" {
+			ev.Digest = benchDigest
 		}
 		t.add(ev, wire.Packet{})
 	}
@@ -167,7 +167,7 @@ func (t *twin) load(n, depth int, op Op, spread uint64) {
 		}
 	}
 	run(t, t.peer)
-	for _, later := range []int64{epochLife, epochRest} { // the last epoch ends, and is reported
+	for _, later := range []int64{epochLifetime, barrierDelay} { // the last epoch ends, and is reported
 		t.now = max(t.now, 1e9) + later
 		t.peer.now = t.now
 		if t.third != nil {
@@ -236,4 +236,4 @@ func BenchmarkRead(b *testing.B) {
 }
 
 // benchDigest is the digest that every read returns.
-var benchSum = []byte{1, 2, 3, 4}
+var benchDigest = []byte{1, 2, 3, 4}

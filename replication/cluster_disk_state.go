@@ -6,8 +6,8 @@ import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -21,43 +21,43 @@ import (
 // writes are on stable storage, and are marked toward the nodes that lack them. Until then our stamp counts writes that
 // the disk could still lose.
 func (d *Device) followWriters() {
-	pl := &d.place
-	pl.writers |= d.leaders()
-	pl.undercounts = pl.leads && (pl.undercounts || pl.writers != 0 && d.disk != state.UpToDate)
-	gone := pl.writers &^ d.leaders()
-	if gone == 0 || pl.flushingLostWriter || !d.c.restsFrom(gone) {
+	cs := &d.cluster
+	cs.writers |= d.leaders()
+	cs.undercounts = cs.leads && (cs.undercounts || cs.writers != 0 && d.disk != state.UpToDate)
+	gone := cs.writers &^ d.leaders()
+	if gone == 0 || cs.flushingLostWriter || !d.c.hasDrainedWritesOf(gone) {
 		return
 	}
-	pl.flushingLostWriter = true
-	at := pl.stamp.At
-	rested := func(bool) {
-		pl.flushingLostWriter = false
+	cs.flushingLostWriter = true
+	at := cs.stamp.At
+	drained := func(bool) {
+		cs.flushingLostWriter = false
 		d.c.markRulesDue()
-		if pl.writers == gone && pl.stamp.At != at {
+		if cs.writers == gone && cs.stamp.At != at {
 			return // The Primary came back and wrote in the meantime.
 		}
 		if d.countsTwoWriters() && (d.c.anyUnreachable(gone) || d.hasWriteThatPeerLacks() || d.mayLackCountedWrite()) {
 			d.lostOneOfTwo(gone)
 		}
-		pl.writers &^= gone
-		pl.joinedBesideTwo = false
-		if pl.mayHaveFailedWrite != 0 && pl.writers == 0 && !pl.leads {
-			pl.mayHaveFailedWrite = 0
-			d.restamp(pl.stamp.Rank) // A peer that we resync must not look equal to a disk that has the failed write.
+		cs.writers &^= gone
+		cs.joinedBesideTwo = false
+		if cs.mayHaveFailedWrite != 0 && cs.writers == 0 && !cs.leads {
+			cs.mayHaveFailedWrite = 0
+			d.restamp(cs.stamp.Rank) // A peer that we resync must not look equal to a disk that has the failed write.
 		}
 		d.leapPastOtherWriter()
 		d.updateFlags()
 	}
 	// A Primary that was demoted in order has had its barriers answered, so no flush is needed.
 	if d.disk < state.Inconsistent || !d.c.anyUnreachable(gone) {
-		rested(true)
+		drained(true)
 		return
 	}
-	d.store.FlushData(rested)
+	d.store.FlushData(drained)
 }
 
 // hasDrainedWritesOf reports whether all writes from the given nodes have completed, and have had their P_PEER_ACK.
-func (c *Core) restsFrom(set nodes.Set) bool {
+func (c *Core) hasDrainedWritesOf(set nodes.Set) bool {
 	for _, n := range c.connections() {
 		if n != nil && set.Has(int(n.peer)) && (n.orphans > 0 || n.got.first < len(n.got.list)) {
 			return false
@@ -67,11 +67,11 @@ func (c *Core) restsFrom(set nodes.Set) bool {
 }
 
 // evaluateDisk moves the disk of a Secondary between Outdated, Consistent and UpToDate (rule OwnDiskState).
-func (d *Device) judgeDisk() {
-	pl := &d.place
+func (d *Device) evaluateDisk() {
+	cs := &d.cluster
 	from := d.source()
 	if d.disk < state.Outdated || d.c.role == state.Primary || from != nil && (from.repl != state.WFBitMapT || from.exchange().offer.Replied) {
-		pl.follows = false
+		cs.follows = false
 		return
 	}
 	v := d.verdict()
@@ -89,33 +89,33 @@ func (d *Device) judgeDisk() {
 // verdict returns the state that our disk should have. As a side effect it updates whether the disk follows a Primary,
 // and adopts the stamp of an equal disk that takes precedence.
 func (d *Device) verdict() cluster.Verdict {
-	c, pl := d.c, &d.place
-	followed := pl.follows
-	pl.follows = false
+	c, cs := d.c, &d.cluster
+	followed := cs.follows
+	cs.follows = false
 	facts := cluster.Secondary{Disk: d.disk,
-		LacksShownData:    c.resuming && !d.hasAnsweredWrites(d.lineage.Current()),
+		LacksShownData:    c.resuming && !d.hasAnsweredWrites(d.gens.Current()),
 		Superseded:        d.superseded() || d.isQueuedForNewerData(),
 		Rechecks:          d.awaitsRecheck(),
-		StaysExcused:      d.staysExcused(),
-		PrimaryLost:       c.cluster.primaryLost || c.anyUnreachable(pl.writers),
+		StaysExcluded:     d.staysExcluded(),
+		PrimaryLost:       c.cluster.primaryLost || c.anyUnreachable(cs.writers),
 		PrimaryOutOfReach: c.anyUnreachable(c.cluster.knownPrimaries),
-		Draining:          pl.writers != 0,
-		Unflushed:         c.anyUnreachable(pl.writers),
+		Draining:          cs.writers != 0,
+		Unflushed:         c.anyUnreachable(cs.writers),
 	}
-	var leader standing.Standing
+	var leader peerreport.Report
 	if p := d.primaryToFollow(); p != nil {
-		leader = p.peerStanding()
+		leader = p.peerReport()
 		facts.HasPrimary, facts.Primary = true, p.asOurPrimary(&leader, followed)
 	}
-	v, decided := cluster.JudgeDisk(&facts)
+	v, decided := cluster.EvaluateDisk(&facts)
 	if !decided {
-		return d.verdictAtRest()
+		return d.verdictWithoutPrimary()
 	}
 	if v.TakesStamp {
 		d.takeStamp(leader.Stamp)
 	}
-	pl.joinedBesideTwo = (pl.joinedBesideTwo || v.TakesStamp) && d.countsTwoWriters()
-	pl.follows, pl.knownCurrent = v.Follows, pl.knownCurrent || v.Follows
+	cs.joinedBesideTwo = (cs.joinedBesideTwo || v.TakesStamp) && d.countsTwoWriters()
+	cs.follows, cs.knownCurrent = v.Follows, cs.knownCurrent || v.Follows
 	return v
 }
 
@@ -136,14 +136,14 @@ func (d *Device) primaryToFollow() *PeerDevice {
 
 // asOurPrimary describes how our disk relates to the peer, which is a Primary. leader is the peer's status report, and
 // followed says whether our disk has followed a Primary so far.
-func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) cluster.Primary {
+func (p *PeerDevice) asOurPrimary(leader *peerreport.Report, followed bool) cluster.Primary {
 	d := p.dev
-	same := uuid.Same(leader.Shown, d.lineage.Current())
+	same := uuid.Same(leader.Shown, d.gens.Current())
 	return cluster.Primary{Followed: followed, SameGeneration: same,
-		HasStamps:    p.conn.sendsStandings(),
+		HasStamps:    p.conn.sendsReports(),
 		IsOneOfTwo:   d.leaders() != p.conn.node(),
-		NamesPartner: leader.Writers&^p.conn.node() != 0 && p.conn.sendsStandings(),
-		DiskIsAhead:  !same && d.descent().Stems(leader.Shown),
+		NamesPartner: leader.Writers&^p.conn.node() != 0 && p.conn.sendsReports(),
+		DiskIsAhead:  !same && d.ancestry().DescendsFrom(leader.Shown),
 		ByProposal:   d.aheadByProposal(leader.Shown),
 		SameData:     same && d.hasDataOf(p, leader),
 		AwaitsKernel: d.awaitsKernel(),
@@ -153,15 +153,15 @@ func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) clus
 // superseded reports whether a peer has a newer generation than ours, or knows of one. A peer that has merely received
 // our own Primary's new generation before us does not count.
 func (d *Device) superseded() bool {
-	if d.knowsOfNewer(d.lineage.Current()) {
+	if d.knowsOfNewer(d.gens.Current()) {
 		return true
 	}
 	for p := range d.members() {
-		theirs := p.peerStanding()
-		if theirs.Disk == state.Inconsistent && d.isRecordedSuccessor(theirs.Gen, d.lineage.Current()) {
+		theirs := p.peerReport()
+		if theirs.Disk == state.Inconsistent && d.isRecordedSuccessor(theirs.Gen, d.gens.Current()) {
 			continue // Our disk is current, and may be the last consistent one; see leaveUnusedGeneration.
 		}
-		if kin, _ := p.kin(); kin == uuid9.Older && !(p.sharesWriter(&theirs) && (theirs.Is(standing.Follows) || d.isNext(theirs.Gen))) {
+		if relation, _ := p.relation(); relation == uuid9.Older && !(p.sharesWriter(&theirs) && (theirs.Is(peerreport.Follows) || d.isNext(theirs.Gen))) {
 			return true
 		}
 	}
@@ -170,21 +170,21 @@ func (d *Device) superseded() bool {
 
 // isNext reports whether one of our Primaries may have begun gen right after our generation.
 func (d *Device) isNext(gen uint64) bool {
-	return d.anyMember(func(p *PeerDevice) bool { return p.leads() && d.succeeds(gen, d.lineage.Current(), p.conn.peer) })
+	return d.anyMember(func(p *PeerDevice) bool { return p.leads() && d.succeeds(gen, d.gens.Current(), p.conn.peer) })
 }
 
 // hasDataOf reports whether our disk has the data that a Primary of our generation shows to its applications.
-func (d *Device) hasDataOf(p *PeerDevice, leader *standing.Standing) bool {
-	if !p.conn.sendsStandings() || d.place.stamp.Same(leader.Stamp) {
+func (d *Device) hasDataOf(p *PeerDevice, leader *peerreport.Report) bool {
+	if !p.conn.sendsReports() || d.cluster.stamp.Same(leader.Stamp) {
 		return true // A kernel would have begun a resync if the data differed.
 	}
 	for q := range d.members() {
-		mine, theirs := q.ourStanding(), q.peerStanding()
-		if !theirs.Is(standing.Follows) || theirs.Echo != mine.Serial && q != p {
+		mine, theirs := q.ourReport(), q.peerReport()
+		if !theirs.Is(peerreport.Follows) || theirs.Echo != mine.Serial && q != p {
 			continue
 		}
-		if theirs.Stamp.Same(leader.Stamp) && standing.Alike(&mine, &theirs) ||
-			q.conn.decidesResyncsItself() && !mine.Is(standing.Direct) && !q.dirtyInSameGeneration && uuid.Same(mine.Gen, theirs.Gen) {
+		if theirs.Stamp.Same(leader.Stamp) && peerreport.HaveEqualData(&mine, &theirs) ||
+			q.conn.decidesResyncsItself() && !mine.Is(peerreport.Direct) && !q.dirtyInSameGeneration && uuid.Same(mine.Gen, theirs.Gen) {
 			return true
 		}
 	}
@@ -192,12 +192,12 @@ func (d *Device) hasDataOf(p *PeerDevice, leader *standing.Standing) bool {
 }
 
 // takeStamp gives our disk the stamp of a disk with equal data.
-func (d *Device) takeStamp(s standing.Stamp) {
-	if d.place.stamp.Line != s.Line {
+func (d *Device) takeStamp(s peerreport.Stamp) {
+	if d.cluster.stamp.Line != s.Line {
 		d.invalidateAnswers()
 	}
 	for _, p := range d.peerDevices() {
-		if p == nil || p.weight() == 0 || d.place.stamp.Same(s) {
+		if p == nil || p.weight() == 0 || d.cluster.stamp.Same(s) {
 			continue
 		}
 		if isKernel := p.conn.usable() && p.conn.decidesResyncsItself(); !isKernel {
@@ -209,13 +209,13 @@ func (d *Device) takeStamp(s standing.Stamp) {
 
 // verdictWithoutPrimary returns the state that our disk should have when we know of no Primary that has data. It
 // compares our status report with that of each peer.
-func (d *Device) verdictAtRest() cluster.Verdict {
-	survey := cluster.Survey{Current: d.disk > state.Outdated && d.place.knownCurrent || d.seesAll(), Behind: d.awaitsKernel()}
+func (d *Device) verdictWithoutPrimary() cluster.Verdict {
+	survey := cluster.Survey{Current: d.disk > state.Outdated && d.cluster.knownCurrent || d.seesAll(), Behind: d.awaitsKernel()}
 	for p := range d.members() {
 		if p.saysDiskHangs() {
 			continue // It may never finish its Primary's last writes, so it counts like a disk that is away (rule HungDisk).
 		}
-		mine, theirs := p.ourStanding(), p.peerStanding()
+		mine, theirs := p.ourReport(), p.peerReport()
 		if d.isRecordedSuccessor(mine.Gen, theirs.Shown) {
 			theirs.Shown = mine.Gen // Applications that wait for the record's Gen accept its Next too (rule OwnDiskState).
 		}
@@ -227,7 +227,7 @@ func (d *Device) verdictAtRest() cluster.Verdict {
 		}
 	}
 	survey.Current = survey.Current && (d.disk > state.Outdated || d.recordKnowsAllWrites())
-	d.place.knownCurrent = survey.Current
+	d.cluster.knownCurrent = survey.Current
 	return survey.Verdict(d.disk)
 }
 
@@ -249,7 +249,7 @@ func (d *Device) recordKnowsAllWrites() bool {
 // Connection.role is not enough: it is also Primary for a peer whose promotion we have agreed to, and that promotion
 // may still fail.
 func (p *PeerDevice) saysItIsInUse() bool {
-	return p.conn.role == state.Primary && (!p.conn.sendsStandings() || state.Role(p.exchange().last.Role()) == state.Primary)
+	return p.conn.role == state.Primary && (!p.conn.sendsReports() || state.Role(p.exchange().last.Role()) == state.Primary)
 }
 
 // seesAll reports whether all disks of the volume are connected, and can be compared with ours.
@@ -269,80 +269,80 @@ func (d *Device) knowsOfUnconfiguredDisk() bool {
 		return len(d.unconfigured()) > 0
 	}
 	hasDisk := func(p *PeerDevice) bool { return p != nil && !p.client() }
-	return d.attached() && d.recorded() && !d.hasNewDisk() && !d.isCurrent(d.lineage.Current()) &&
+	return d.attached() && d.recorded() && !d.hasNewDisk() && !d.isCurrent(d.gens.Current()) &&
 		!slices.ContainsFunc(d.peerDevices(), hasDisk)
 }
 
 // hasOnlyUs reports whether we are the peer's only peer. A kernel does not report that, so we go by the nodes that
 // transactions have reached.
 func (p *PeerDevice) hasOnlyUs() bool {
-	if p.conn.sendsStandings() {
-		return p.exchange().heard.Is(standing.Lone)
+	if p.conn.sendsReports() {
+		return p.exchange().heard.Is(peerreport.HasOnePeer)
 	}
 	return p.dev.c.cluster.reached&^(p.conn.node()|p.dev.c.self()) == 0
 }
 
 // evaluatePeerDisk updates our state for the peer's disk, or breaks the connection if the data of the two nodes
 // conflict (rule PeerDiskState).
-func (p *PeerDevice) judgePeer() {
-	if why := p.rivals(); why != "" {
+func (p *PeerDevice) evaluatePeerDisk() {
+	if why := p.conflictReason(); why != "" {
 		p.conn.connectAnew(why)
 		return
 	}
-	if disk := p.view(); disk != p.disk {
+	if disk := p.evaluatedDisk(); disk != p.disk {
 		p.dev.c.request("peer state", func(s *resource.State) { p.of(s).Disk = disk })
 	}
 }
 
 // evaluatedDisk returns the state that we assign to the peer's disk. It can be worse than the state that the peer
 // reports.
-func (p *PeerDevice) view() state.Disk {
-	d, w, theirs := p.dev, p.exchange(), p.peerStanding()
-	answered := p.conn.sendsStandings() && !p.silent()
-	follows := answered && theirs.Is(standing.Follows) && theirs.Writers&d.c.self() != 0
+func (p *PeerDevice) evaluatedDisk() state.Disk {
+	d, w, theirs := p.dev, p.exchange(), p.peerReport()
+	answered := p.conn.sendsReports() && !p.silent()
+	follows := answered && theirs.Is(peerreport.Follows) && theirs.Writers&d.c.self() != 0
 	if p.conn.decidesResyncsItself() {
 		// A disk that chooseData skips must not serve us either, or writes would be answered without a new generation.
-		isPassedOver := !d.place.leads && d.c.anyUnreachable(theirs.Writers)
+		isPassedOver := !d.cluster.leads && d.c.anyUnreachable(theirs.Writers)
 		follows = w.kernel.Resync != kernelpeer.ToPeer && !isPassedOver
 	}
-	return cluster.JudgePeerDisk(&cluster.PeerDisk{Claimed: theirs.Disk, Judged: p.disk, Repl: p.repl,
-		InUse: d.c.inUse(), Resuming: d.c.resuming, Leads: d.place.leads,
+	return cluster.EvaluatePeerDisk(&cluster.PeerDisk{Claimed: theirs.Disk, Evaluated: p.disk, Repl: p.repl,
+		InUse: d.c.inUse(), Resuming: d.c.resuming, Leads: d.cluster.leads,
 		Answered: answered, Silent: p.silent(), Follows: follows,
 		Behind:            !d.c.inUse() && theirs.Disk == state.UpToDate && p.behindOthers(&theirs),
-		Choosing:          d.place.awaitsFollowers && !d.place.leads,
+		Choosing:          d.cluster.awaitsFollowers && !d.cluster.leads,
 		HasAnsweredWrites: d.hasAnsweredWrites(theirs.Gen),
-		HasShown:          uuid.Same(theirs.Gen, d.lineage.Exposed()),
+		HasShown:          uuid.Same(theirs.Gen, d.gens.Exposed()),
 	})
 }
 
 // behindOthers reports whether we or another peer have, or know of, a newer generation than this peer's. A disk at the
 // dead end of a fork is behind too, as long as a connected disk has the data that we remember (rule CurrentVoters).
-func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
-	if theirs.Is(standing.Follows) || p.prevails() {
+func (p *PeerDevice) behindOthers(theirs *peerreport.Report) bool {
+	if theirs.Is(peerreport.Follows) || p.prevails() {
 		return false
 	}
 	if p.dev.knowsOfNewer(theirs.Gen) || p.dev.isDeadEnd(theirs.Gen) && p.dev.reachesRememberedData() {
 		return true
 	}
 	for q := range p.dev.members() {
-		if w := q.exchange(); w.said != nil && w.claimedDisk >= state.Inconsistent && w.said.Stems(theirs.Gen) && q.exchange().ruledKin == uuid9.Same {
+		if w := q.exchange(); w.peerUUIDs != nil && w.claimedDisk >= state.Inconsistent && w.peerUUIDs.DescendsFrom(theirs.Gen) && q.exchange().resolvedRelation == uuid9.Same {
 			return true
 		}
 	}
-	kin, _ := p.kin()
-	return kin == uuid9.Newer
+	relation, _ := p.relation()
+	return relation == uuid9.Newer
 }
 
 // conflictReason returns the reason why the data of the two nodes conflict, or "" if they do not.
-func (p *PeerDevice) rivals() string {
-	d, theirs := p.dev, p.peerStanding()
-	kin, _ := p.kin()
-	bothFollow := p.sharesWriter(&theirs) && theirs.Is(standing.Follows) && (d.place.follows || d.place.leads)
-	return cluster.Rivalry{Kin: kin, Ours: d.disk, Theirs: theirs.Disk, WeArePrimary: d.c.role == state.Primary, BothFollow: bothFollow}.Reason()
+func (p *PeerDevice) conflictReason() string {
+	d, theirs := p.dev, p.peerReport()
+	relation, _ := p.relation()
+	bothFollow := p.sharesWriter(&theirs) && theirs.Is(peerreport.Follows) && (d.cluster.follows || d.cluster.leads)
+	return cluster.Conflict{Relation: relation, Ours: d.disk, Theirs: theirs.Disk, WeArePrimary: d.c.role == state.Primary, BothFollow: bothFollow}.Reason()
 }
 
 // sharesWriter reports whether the peer has a Primary, and we are connected to every Primary that writes to
 // it.
-func (p *PeerDevice) sharesWriter(theirs *standing.Standing) bool {
+func (p *PeerDevice) sharesWriter(theirs *peerreport.Report) bool {
 	return theirs.Writers != 0 && !p.dev.c.anyUnreachable(theirs.Writers)
 }

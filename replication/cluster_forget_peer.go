@@ -64,7 +64,7 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 		d.store.Forget(int(node))
 		if d.genPeer == int(node) {
 			d.genPeer = -1
-			d.partFromForgottenPeer(hadMarks)
+			d.divergeFromForgottenPeer(hadMarks)
 		}
 		for _, p := range d.peerDevices() {
 			if p != nil && p.slot < 0 { // A peer that replaces the node may be waiting for a slot.
@@ -79,11 +79,11 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 // divergeFromForgottenPeer drops the bitmap UUID toward the forgotten peer of a pair, and begins a new generation if
 // that peer may lack writes. The peer may have our generation, from a resync whose end we have missed. Without the
 // bitmap UUID, only a new generation can show that it is behind.
-func (d *Device) partFromForgottenPeer(hadMarks bool) {
-	if d.c.isCluster() || d.lineage.Toward(-1).Bitmap == 0 {
+func (d *Device) divergeFromForgottenPeer(hadMarks bool) {
+	if d.c.isCluster() || d.gens.Toward(-1).Bitmap == 0 {
 		return
 	}
-	d.lineage.DropBitmap(-1)
+	d.gens.DropBitmap(-1)
 	if (hadMarks || d.c.inUse()) && d.disk >= state.Outdated {
 		d.newCurrentUUID(nil)
 	}
@@ -102,7 +102,7 @@ func (d *Device) keepAncestorOf(node uint8) {
 func (d *Device) keepParentWithoutEntry() {
 	if d.c.peersConfigured() == 0 && d.genPeer < 0 {
 		t := d.generations()
-		t.KeepAncestor(d.lineage.Toward(-1).Bitmap)
+		t.KeepAncestor(d.gens.Toward(-1).Bitmap)
 		d.keepHistory(t)
 	}
 }
@@ -110,5 +110,5 @@ func (d *Device) keepParentWithoutEntry() {
 // keepHistory copies only the history UUIDs of t into the volume. The current UUID and the bitmap UUIDs stay.
 func (d *Device) keepHistory(t *uuid9.Table) {
 	d.store.KeepAncestors(t)
-	d.lineage.Take(d.lineage.Current(), [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 { return d.lineage.Toward(peer).Bitmap })
+	d.gens.Take(d.gens.Current(), [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 { return d.gens.Toward(peer).Bitmap })
 }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/cluster"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -15,13 +15,13 @@ import (
 // This file handles what a peer in a cluster tells us about a volume: its status report, its generations and its state.
 
 // onStatusReport stores a P_PEER_REPORT until the P_STATE that follows it arrives.
-func (c *Core) onStanding(n *Connection, p *PeerDevice, ev *Event) error {
-	if p == nil || !n.sendsStandings() {
+func (c *Core) onStatusReport(n *Connection, p *PeerDevice, ev *Event) error {
+	if p == nil || !n.sendsReports() {
 		return fmt.Errorf("it was not agreed on, or is of no volume")
 	}
-	s, err := standing.Decode(ev.Packet.Bytes)
+	s, err := peerreport.Decode(ev.Packet.Bytes)
 	if n.net.Witness {
-		s = standingOfWitness(&s)
+		s = reportOfWitness(&s)
 	}
 	if err == nil {
 		p.exchange().next = &s
@@ -32,22 +32,22 @@ func (c *Core) onStanding(n *Connection, p *PeerDevice, ev *Event) error {
 
 // hearStatusReport puts the stored status report and generations into effect. If we follow a Primary that has begun a
 // new generation, we move on to that generation.
-func (p *PeerDevice) hearStanding() {
+func (p *PeerDevice) hearStatusReport() {
 	w := p.exchange()
-	if w.nextSaid != nil {
-		w.said, w.nextSaid, p.answered = w.nextSaid, nil, true
-		p.dev.rememberAncestors(w.said)
+	if w.nextUUIDs != nil {
+		w.peerUUIDs, w.nextUUIDs, p.answered = w.nextUUIDs, nil, true
+		p.dev.rememberAncestors(w.peerUUIDs)
 	}
 	if w.next == nil {
 		return
 	}
 	was, is := w.heard, *w.next
-	w.heard, w.hasStanding, w.next, p.conn.announcedReturn = is, true, nil, is.Is(standing.Returns)
+	w.heard, w.hasReport, w.next, p.conn.announcedReturn = is, true, nil, is.Is(peerreport.Returns)
 	if is.Size == w.agreedSize {
 		w.agreedSize = 0
 	}
 	p.peerHad = is.Size
-	if is.Is(standing.Leads) {
+	if is.Is(peerreport.Leads) {
 		p.hearLeader(&was, &is)
 	}
 	if p.established() {
@@ -59,17 +59,17 @@ func (p *PeerDevice) hearStanding() {
 }
 
 // hearLeader handles the status report of a Primary that has data. was is the peer's previous report.
-func (p *PeerDevice) hearLeader(was, is *standing.Standing) {
+func (p *PeerDevice) hearLeader(was, is *peerreport.Report) {
 	w := p.exchange()
-	p.ledBesideAnother = is.TwoWrite()
-	goesOn := was.Is(standing.Leads) && was.Stamp.Same(is.Stamp)
-	if !goesOn || !was.Is(standing.Feeds) {
+	p.ledBesideAnother = is.HasTwoWriters()
+	goesOn := was.Is(peerreport.Leads) && was.Stamp.Same(is.Stamp)
+	if !goesOn || !was.Is(peerreport.Feeds) {
 		w.fedFrom = is.Stamp.At
 	}
-	if !goesOn && !is.TwoWrite() && p.conn.sendsStandings() {
+	if !goesOn && !is.HasTwoWriters() && p.conn.sendsReports() {
 		p.dev.noteEarlyWrites() // The data that the Primary announces may lack its earlier writes.
 	}
-	if !is.Is(standing.Feeds) && is.TwoWrite() {
+	if !is.Is(peerreport.Feeds) && is.HasTwoWriters() {
 		w.flush = flushAsked{} // The Primary goes on writing without us.
 	}
 	p.dev.pingDroppedWriters(was.Writers &^ is.Writers)
@@ -80,13 +80,13 @@ func (p *PeerDevice) hearLeader(was, is *standing.Standing) {
 
 // hearGenerations handles the generations that a P_UUIDS110 announces. Those of an urbd peer take effect with its
 // next P_STATE.
-func (p *PeerDevice) hearGenerations(u *wire.UUIDs110, said *uuid9.Said, as84 uuid.Announced) {
+func (p *PeerDevice) hearGenerations(u *wire.UUIDs110, said *uuid9.Ancestry, as84 uuid.Announced) {
 	d, w := p.dev, p.exchange()
-	d.lineage.Hear(int(p.conn.peer), as84)
-	if p.conn.sendsStandings() {
-		w.nextSaid = said
+	d.gens.Hear(int(p.conn.peer), as84)
+	if p.conn.sendsReports() {
+		w.nextUUIDs = said
 	} else {
-		w.said, p.answered = said, true
+		w.peerUUIDs, p.answered = said, true
 		p.hearKernel(u)
 	}
 	if u.Flags&wire.UUIDFlagSkipInitialSync != 0 && p.repl == state.Established {
@@ -101,21 +101,21 @@ func (p *PeerDevice) hearGenerations(u *wire.UUIDs110, said *uuid9.Said, as84 uu
 
 // unused reports whether our disk has never had data and is not about to get any.
 func (d *Device) unused() bool {
-	return d.disk == state.Inconsistent && uuid.Same(d.lineage.Current(), uuid.JustCreated) && d.source() == nil
+	return d.disk == state.Inconsistent && uuid.Same(d.gens.Current(), uuid.JustCreated) && d.source() == nil
 }
 
 // skipFirstSync declares an unused disk UpToDate in generation gen, without a resync. The peers do the same
 // with theirs.
 func (d *Device) skipFirstSync(gen uint64) {
-	d.lineage.Adopt(gen, d.c.role == state.Primary)
+	d.gens.Adopt(gen, d.c.role == state.Primary)
 	for slot := range d.store.Slots() {
 		d.store.UnmarkAll(slot)
 	}
 	d.store.WriteBitmap(nil)
 	d.store.GenerationsChanged()
-	d.place.knownCurrent = true
+	d.cluster.knownCurrent = true
 	for p := range d.members() {
-		if said := p.exchange().said; said != nil && uuid.Same(said.Current, uuid.JustCreated) {
+		if said := p.exchange().peerUUIDs; said != nil && uuid.Same(said.Current, uuid.JustCreated) {
 			p.sendUUIDs(uuid.FlagSkipInitialSync)
 		}
 	}
@@ -172,11 +172,11 @@ func (p *PeerDevice) onMemberState(word wire.StateWord) error {
 // state in the peer's previous one.
 func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 	is := state.Repl(p.peerRepl)
-	switch kin, _ := p.kin(); {
+	switch relation, _ := p.relation(); {
 	case !p.established() && p.owesOffer():
 		p.chooseKindOfOffer()
 		return state.WFBitMapS
-	case !p.established() && kin == uuid9.Older && p.dev.source() == nil && p.dev.disk >= state.Inconsistent && !p.dev.c.inUse():
+	case !p.established() && relation == uuid9.Older && p.dev.source() == nil && p.dev.disk >= state.Inconsistent && !p.dev.c.inUse():
 		return state.WFBitMapT
 	case !p.established():
 		return state.Established
@@ -195,7 +195,7 @@ func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 
 // takeState applies the peer's role, disk state and pause flags, together with the next replication state.
 func (p *PeerDevice) takeState(word wire.StateWord, role state.Role, next state.Repl) {
-	disk := p.view()
+	disk := p.evaluatedDisk()
 	paused := word.Has(wire.StateAftrISP) || word.Has(wire.StateUserISP)
 	// A peer that calls off its detach sends the same state as before. Its disk then counts again, so I/O that was
 	// suspended for want of data has to be resumed although no state changes.
@@ -215,8 +215,8 @@ func (p *PeerDevice) takeState(word wire.StateWord, role state.Role, next state.
 func (p *PeerDevice) answerFirstState(word wire.StateWord) {
 	d, w := p.dev, p.exchange()
 	w.kernel.NoteStability(d.stable() && d.disk >= state.Outdated)
-	if d.c.role == state.Primary && d.lineage.MayExpose(p.peerStanding().Gen) {
-		d.lineage.PeerJoinedWithOurData()
+	if d.c.role == state.Primary && d.gens.MayExpose(p.peerReport().Gen) {
+		d.gens.PeerJoinedWithOurData()
 	}
 	p.tellAgain(word)
 	if isNew(word) || p.repl == state.WFBitMapS || p.conn.decidesResyncsItself() {
@@ -258,13 +258,13 @@ func (p *PeerDevice) source() bool { return p.dev.source() == p }
 func (p *PeerDevice) handshakeOutcome(disk state.Disk, role state.Role) uuid.Outcome {
 	w := p.exchange()
 	in := p.handshakeInput(disk, role)
-	if !p.conn.sendsStandings() || !p.dev.c.isCluster() {
+	if !p.conn.sendsReports() || !p.dev.c.isCluster() {
 		return p.compare9(&in)
 	}
-	in.Peer.Announced, _ = p.dev.lineage.Heard(int(p.conn.peer))
-	link, theirs := p.link9(), p.peerStanding()
+	in.Peer.Announced, _ = p.dev.gens.Heard(int(p.conn.peer))
+	link, theirs := p.link9(), p.peerReport()
 	link.PeerShowsOther = !uuid.Same(theirs.Shown, theirs.Gen)
-	return uuid9.Meet(link, &w.told, w.said, &in)
+	return uuid9.Meet(link, &w.sentUUIDs, w.peerUUIDs, &in)
 }
 
 // noteWhoGivesWay records which node discards its generation when a policy or an administrator has resolved a split
@@ -272,30 +272,30 @@ func (p *PeerDevice) handshakeOutcome(disk state.Disk, role state.Role) uuid.Out
 func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	d, w := p.dev, p.exchange()
 	disk, err := p.peerDiskOf(w.claimedDisk.To84())
-	if _, ok := p.kin(); !ok || err != nil {
+	if _, ok := p.relation(); !ok || err != nil {
 		return
 	}
-	out, kin := p.handshakeOutcome(disk, role), p.kinOf(&w.told)
+	out, relation := p.handshakeOutcome(disk, role), p.relationOf(&w.sentUUIDs)
 	switch {
-	case out.Action == uuid.BecomeTarget && (kin == uuid9.Forked || kin == uuid9.Newer):
-		w.ruledKin, w.losingGeneration = uuid9.Older, w.told.Current
-	case out.Action == uuid.BecomeSource && (kin == uuid9.Forked || kin == uuid9.Older):
-		w.ruledKin, w.losingGeneration = uuid9.Newer, w.said.Current
+	case out.Action == uuid.BecomeTarget && (relation == uuid9.Forked || relation == uuid9.Newer):
+		w.resolvedRelation, w.losingGeneration = uuid9.Older, w.sentUUIDs.Current
+	case out.Action == uuid.BecomeSource && (relation == uuid9.Forked || relation == uuid9.Older):
+		w.resolvedRelation, w.losingGeneration = uuid9.Newer, w.peerUUIDs.Current
 	default:
 		return
 	}
 	in := p.handshakeInput(disk, role)
 	loser := &in.Peer
-	if w.ruledKin == uuid9.Older {
+	if w.resolvedRelation == uuid9.Older {
 		loser = &in.Self
 	}
 	w.losesUnasked = loser.Disk == state.Inconsistent && loser.Flags&uuid.FlagDiscardMyData == 0
 	if !w.losesUnasked { // Otherwise a third disk may have the losing generation, with answered writes (rule CurrentVoters).
-		d.place.informant.Forget(w.losingGeneration)
+		d.cluster.currentVoter.Forget(w.losingGeneration)
 	}
-	winner := w.told.Current
-	if w.ruledKin == uuid9.Older {
-		winner = w.said.Current
+	winner := w.sentUUIDs.Current
+	if w.resolvedRelation == uuid9.Older {
+		winner = w.peerUUIDs.Current
 	}
 	if !d.isCurrent(winner) {
 		d.endRecord("an administrator or a policy has discarded the data that it names")
@@ -328,7 +328,7 @@ func (d *Device) endNegotiation() {
 		return
 	}
 	for p := range d.members() {
-		if !p.answered && p.exchange().claimedDisk >= state.Negotiating || p.leads() && p.silent() || p.excuseIsStored() {
+		if !p.answered && p.exchange().claimedDisk >= state.Negotiating || p.leads() && p.silent() || p.exclusionIsStored() {
 			return
 		}
 	}
@@ -360,7 +360,7 @@ func (d *Device) attachAwaitsStoredDisk() bool {
 // answer is overdue.
 func (d *Device) dropUnstoredPeers() {
 	for p := range d.members() {
-		if due := p.answerDue(max(p.announcedAt, d.place.askedAt)); due > d.c.now {
+		if due := p.answerDue(max(p.announcedAt, d.cluster.askedAt)); due > d.c.now {
 			d.c.wake(due)
 		} else if p.disk == state.UpToDate {
 			p.conn.fail(state.Timeout, state.CauseTimeout, "the peer does not store the state of its disk")

@@ -45,7 +45,7 @@ import (
 // third node, quorum, or disks of day 0.
 func (c *Core) considerCluster() {
 	needs := func(d *Device) bool {
-		first, _ := d.store.FirstDay()
+		first, _ := d.store.DayZero()
 		return first != 0 || c.peersConfigured()+len(d.unconfigured()) > 1
 	}
 	if c.peersConfigured() > 1 || c.cfg.Options.Quorum.Nodes != 0 || slices.ContainsFunc(c.vols, needs) {
@@ -72,7 +72,7 @@ func (c *Core) becomeCluster() {
 	})
 	for _, d := range c.vols {
 		d.stampAttached()
-		d.place.knownCurrent = d.disk == state.UpToDate
+		d.cluster.knownCurrent = d.disk == state.UpToDate
 		for p := range d.members() {
 			p.exchange().claimedDisk, p.exchange().quorate = p.disk, true
 		}
@@ -86,7 +86,7 @@ func (c *Core) becomeCluster() {
 
 // upgradePair makes the resource a cluster once it has two peers. It reconnects each connection that was begun for a
 // pair and has agreed on a protocol level below 110, or still may.
-func (c *Core) outgrowPair() {
+func (c *Core) upgradePair() {
 	if c.peersConfigured() < 2 {
 		return
 	}
@@ -106,14 +106,14 @@ func (c *Core) becomePair() bool {
 		return true
 	}
 	if slices.ContainsFunc(c.vols, func(d *Device) bool {
-		return d.lineage.IsBeginning() || d.place.flushingLostWriter || d.place.marksBeingSaved > 0
+		return d.gens.IsBeginning() || d.cluster.flushingLostWriter || d.cluster.marksBeingSaved > 0
 	}) {
 		return false
 	}
 	c.cluster = membership{}
 	for _, d := range c.vols {
-		d.place = place{}
-		d.lineage.BecamePair()
+		d.cluster = clusterState{}
+		d.gens.BecamePair()
 		if c.role == state.Primary && d.disk == state.UpToDate && d.peerHasOurs() {
 			d.newCurrentUUID(nil)
 		}
@@ -128,9 +128,9 @@ func (c *Core) becomePair() bool {
 
 // The functions from here on hand an event to the code of the present mode.
 
-// afterByRegime handles a change in the state of a peer device or its connection. A pair acts on the change at once.
+// afterByMode handles a change in the state of a peer device or its connection. A pair acts on the change at once.
 // A cluster only notes what the change means, and acts when its rules run.
-func (p *PeerDevice) afterByRegime(m *peerDeviceChange) {
+func (p *PeerDevice) afterByMode(m *peerDeviceChange) {
 	if p.dev.c.cluster.active {
 		p.afterInCluster(m)
 	} else {
@@ -138,8 +138,8 @@ func (p *PeerDevice) afterByRegime(m *peerDeviceChange) {
 	}
 }
 
-// afterByRegime hands a change in the state of our own disk to the code for a pair or for a cluster.
-func (d *Device) afterByRegime(was, is state.Disk) {
+// afterByMode hands a change in the state of our own disk to the code for a pair or for a cluster.
+func (d *Device) afterByMode(was, is state.Disk) {
 	if d.c.cluster.active {
 		d.afterInCluster(was, is)
 	} else {
@@ -170,7 +170,7 @@ func (p *PeerDevice) stateArrived(w wire.StateWord) error {
 
 // generationsArrived takes a P_UUIDS110. A pair adopts a new generation of its Primary from this packet. In a cluster
 // the status report that follows decides that.
-func (p *PeerDevice) generationsArrived(u *wire.UUIDs110, said *uuid9.Said, as84 uuid.Announced) {
+func (p *PeerDevice) generationsArrived(u *wire.UUIDs110, said *uuid9.Ancestry, as84 uuid.Announced) {
 	if p.dev.c.cluster.active {
 		p.hearGenerations(u, said, as84)
 	} else {
@@ -184,7 +184,7 @@ func (p *PeerDevice) exposedGenerationArrived(gen uint64, weak nodes.Set) {
 	switch {
 	case !p.dev.c.cluster.active:
 		p.hearExposedInPair(gen, weak)
-	case !p.conn.sendsStandings():
+	case !p.conn.sendsReports():
 		p.kernelShows(gen, p.established(), weak)
 	}
 }
@@ -213,10 +213,10 @@ func (p *PeerDevice) resyncProgress() {
 // answer to that write has to wait for it.
 func (d *Device) beginGenerationForLackedWrite() (waits bool) {
 	if d.c.cluster.active {
-		return d.beginGenerationIfDue() || d.lineage.HoldsWrites()
+		return d.beginGenerationIfDue() || d.gens.HoldsWrites()
 	}
 	d.beginPostponedGeneration()
-	return d.lineage.HoldsWrites()
+	return d.gens.HoldsWrites()
 }
 
 // markRulesDue makes the cluster's rules run again before Ready returns. It does nothing in a pair.

@@ -89,10 +89,10 @@ func (c *Core) putOffPeerAcks() bool {
 	if delay <= peerAckDelay || q.first == len(q.list) || c.role != state.Primary || c.demoting {
 		return false
 	}
-	if q.heldUpTo != c.nine.dagtag {
-		q.heldUpTo, q.heldUntil = c.nine.dagtag, c.now+delay
+	if q.heldUpTo != c.drbd9.dagtag {
+		q.heldUpTo, q.heldUntil = c.drbd9.dagtag, c.now+delay
 	}
-	if c.now >= q.heldUntil || c.nine.dagtag-q.list[q.first].dagtag >= uint64(opts.PeerAckWindow) || slices.ContainsFunc(c.vols, (*Device).needsPeerAcksNow) {
+	if c.now >= q.heldUntil || c.drbd9.dagtag-q.list[q.first].dagtag >= uint64(opts.PeerAckWindow) || slices.ContainsFunc(c.vols, (*Device).needsPeerAcksNow) {
 		return false
 	}
 	c.wake(q.heldUntil)
@@ -101,7 +101,7 @@ func (c *Core) putOffPeerAcks() bool {
 
 // needsPeerAcksNow reports whether some node waits to hear who has the volume's writes.
 func (d *Device) needsPeerAcksNow() bool {
-	return d.place.writers != 0 || d.disk == state.Inconsistent || d.anyMember(func(p *PeerDevice) bool {
+	return d.cluster.writers != 0 || d.disk == state.Inconsistent || d.anyMember(func(p *PeerDevice) bool {
 		return p.repl != state.Established || p.disk >= state.Inconsistent && p.disk != state.UpToDate
 	})
 }
@@ -136,8 +136,8 @@ func (c *Core) tellWhoHas(w *ownWrite) {
 
 // tag9 gives a write its dagtag.
 func (c *Core) tag9(r *Request) {
-	c.nine.dagtag += uint64(r.sectors())
-	r.dagtag = c.nine.dagtag
+	c.drbd9.dagtag += uint64(r.sectors())
+	r.dagtag = c.drbd9.dagtag
 }
 
 // sendTag9 sends a P_DAGTAG before the write r if the peer cannot work out the dagtag from the writes that
@@ -214,28 +214,28 @@ func (c *Core) onDagtag(n *Connection, _ *PeerDevice, ev *Event) error {
 // notePeerWrite adds a write of the peer to the list of those that wait for a P_PEER_ACK, and advances our stamp. If
 // the write does not belong to the data of our disk, the disk becomes Inconsistent.
 func (p *PeerDevice) notePeerWrite(r *peerReq) {
-	d, n, pl := p.dev, p.conn, &p.dev.place
+	d, n, cs := p.dev, p.conn, &p.dev.cluster
 	at := n.got.dagtag
-	if n.sendsStandings() {
+	if n.sendsReports() {
 		at = p.exchange().heard.Stamp.At
 	}
-	if !pl.follows && !pl.leads && d.disk > state.Inconsistent && !p.continues(r, at) {
+	if !cs.follows && !cs.leads && d.disk > state.Inconsistent && !p.continues(r, at) {
 		d.c.request("a write to other data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 	}
-	pl.pendingPeerAcks++
-	if pl.pendingPeerAcks == 1 {
-		pl.knownUpTo = pl.stamp.At
+	cs.pendingPeerAcks++
+	if cs.pendingPeerAcks == 1 {
+		cs.knownUpTo = cs.stamp.At
 	}
-	pl.writers |= n.node()
-	if pl.leads || pl.writers != n.node() || p.namedSecondWriter() {
-		at = pl.stamp.At + 1 // With two Primaries, the stamp counts the writes of both.
+	cs.writers |= n.node()
+	if cs.leads || cs.writers != n.node() || p.namedSecondWriter() {
+		at = cs.stamp.At + 1 // With two Primaries, the stamp counts the writes of both.
 	}
-	pl.stamp.At, r.dagtag, r.listed = at, n.got.dagtag, len(n.got.list)
-	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, void: pl.passedTo, dev: d, from: r.sector, n: r.sectors()})
+	cs.stamp.At, r.dagtag, r.listed = at, n.got.dagtag, len(n.got.list)
+	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, void: cs.passedTo, dev: d, from: r.sector, n: r.sectors()})
 	if from := d.source(); from != nil && from != p {
 		from.repeatResyncRequests(r.sector, r.end())
 	}
-	if pl.watchesWrites {
+	if cs.watchesWrites {
 		d.c.markRulesDue()
 	}
 }
@@ -243,7 +243,7 @@ func (p *PeerDevice) notePeerWrite(r *peerReq) {
 // namedSecondWriter reports whether the peer's last status report named another writer besides itself. That writer may
 // have stopped since, but the position in that status report does not include its writes.
 func (p *PeerDevice) namedSecondWriter() bool {
-	return p.conn.sendsStandings() && p.exchange().heard.Writers&^p.conn.node() != 0
+	return p.conn.sendsReports() && p.exchange().heard.Writers&^p.conn.node() != 0
 }
 
 // advancePeerPosition advances our copy of the peer's dagtag and stamp by one write, whether or not we can do that write.
@@ -252,19 +252,19 @@ func (p *PeerDevice) advancePeerPosition(sectors unit.Sector) {
 	if p.dev.c.isCluster() {
 		s := &p.exchange().heard
 		s.Stamp.At++
-		s.Sure++
+		s.TrackedUpTo++
 	}
 }
 
 // continues reports whether r is the very next write for the data on our disk. That is the case for a write that was
 // already in flight when we stopped following its Primary.
 func (p *PeerDevice) continues(r *peerReq, at uint64) bool {
-	before := p.peerStanding().Stamp
+	before := p.peerReport().Stamp
 	before.At = at - 1
-	if !p.conn.sendsStandings() {
+	if !p.conn.sendsReports() {
 		before.At = at - uint64(r.sectors())
 	}
-	return p.dev.place.stamp.Same(before) || p.conn.sendsStandings() && !p.exchange().hasStanding
+	return p.dev.cluster.stamp.Same(before) || p.conn.sendsReports() && !p.exchange().hasReport
 }
 
 // notePeerWriteDone is called when our disk has finished a write of the peer. The extents of a successful write stay in
@@ -297,9 +297,9 @@ func (p *PeerDevice) noteGapInWrites() {
 	p.dev.noteEarlyWrites()
 	p.askFlushAgain()
 	if p.dev.disk > state.Inconsistent {
-		p.dev.place.mayHaveFailedWrite |= ^p.conn.node()
+		p.dev.cluster.mayHaveFailedWrite |= ^p.conn.node()
 	}
-	if w := p.exchange(); w.hasStanding {
+	if w := p.exchange(); w.hasReport {
 		w.fedFrom = w.heard.Stamp.At
 	}
 }
@@ -326,7 +326,7 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 		if p != nil && len(p.unrepeated) > 0 && (has &^ w.void).Has(int(p.conn.peer)) {
 			p.noteRepeated(w)
 		}
-		if p != nil && p.isWholeKernel() {
+		if p != nil && p.isConsistentKernel() {
 			p.noteWhetherKernelHas(w, has)
 		}
 		switch {
@@ -343,13 +343,13 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 		}
 	}
 	d.markAbsent(w.from, w.n)
-	d.place.pendingPeerAcks--
-	d.c.mayProceed = d.c.mayProceed || d.place.leads // Our own writes may be waiting for this one; see roomForWrite.
-	d.place.knownUpTo = w.at
+	d.cluster.pendingPeerAcks--
+	d.c.mayProceed = d.c.mayProceed || d.cluster.leads // Our own writes may be waiting for this one; see roomForWrite.
+	d.cluster.knownUpTo = w.at
 	if w.beforeStamp {
-		d.place.pendingBeforeStamp--
+		d.cluster.pendingBeforeStamp--
 	}
-	if d.place.watchesWrites || w.early || w.beforeStamp {
+	if d.cluster.watchesWrites || w.early || w.beforeStamp {
 		d.c.markRulesDue()
 	}
 	w.endAL()
@@ -358,7 +358,7 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 // lostWriter marks the peer's last writes out of sync toward all other nodes, because the lost peer can no
 // longer say who has them.
 func (n *Connection) lostWriter() {
-	n.dagtagAtLoss = n.c.nine.dagtag
+	n.dagtagAtLoss = n.c.drbd9.dagtag
 	for _, w := range n.got.list[n.got.first:] {
 		w.markForLackingPeers(n, n.node()) // The writer itself keeps track of these blocks.
 		for p := range w.dev.members() {

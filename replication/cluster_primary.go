@@ -2,11 +2,11 @@ package replication
 
 import (
 	"github.com/urbd/urbd/replication/internal/cluster"
-	"github.com/urbd/urbd/replication/internal/lineage"
+	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -17,73 +17,73 @@ import (
 
 // defaultAnswerTimeout is how long requests wait for a peer's status report, in ns, if the option timeout or ko-count
 // is 0.
-const answerPatience = 60e9
+const defaultAnswerTimeout = 60e9
 
 // runPrimaryRules chooses and announces the data that a Primary's applications see, and admits requests again once all
 // peers have answered. On a node that has been demoted it ends the leadership.
-func (d *Device) lead() {
-	pl := &d.place
+func (d *Device) runPrimaryRules() {
+	cs := &d.cluster
 	if d.c.role != state.Primary {
-		if pl.leads {
-			leavesWrite := pl.writers != 0 && d.hasWriteThatPeerLacks()
+		if cs.leads {
+			leavesWrite := cs.writers != 0 && d.hasWriteThatPeerLacks()
 			// If the other Primary is out of reach, we may have counted its last writes and then dropped them.
-			lostOther := d.disk == state.UpToDate && d.c.anyUnreachable(pl.writers)
-			pl.leads, pl.follows = false, d.disk == state.UpToDate && d.anyMember((*PeerDevice).leadsAlong)
+			lostOther := d.disk == state.UpToDate && d.c.anyUnreachable(cs.writers)
+			cs.leads, cs.follows = false, d.disk == state.UpToDate && d.anyMember((*PeerDevice).leadsAlong)
 			if leavesWrite || lostOther {
 				d.lostOneOfTwo(d.c.self())
 			}
 		}
-		if pl.lacksStamp && d.disk >= state.Negotiating {
+		if cs.lacksStamp && d.disk >= state.Negotiating {
 			// The disk was attached while we were Primary, so our stamp still names the data that applications saw. A
 			// Secondary's stamp is taken to name the data on its disk, so the disk needs a stamp of its own.
 			d.stampAttached()
 		}
-		pl.survivorDeadline = 0
-		d.closeDoor(false)
+		cs.survivorDeadline = 0
+		d.setAwaitsFollowers(false)
 		d.leaveUnusedGeneration()
 		if p := d.upToDatePeer(); !d.c.resuming && p != nil && d.disk != state.UpToDate {
-			d.lineage.Expose(p.peerStanding().Gen)
+			d.gens.Expose(p.peerReport().Gen)
 		}
 		return
 	}
-	d.judgeOwnDisk()
+	d.evaluateOwnDisk()
 	d.leaveUnusedGeneration()
-	pl.lacksStamp = d.disk == state.Negotiating // Any other disk has its stamp by now, or needs a resync.
+	cs.lacksStamp = d.disk == state.Negotiating // Any other disk has its stamp by now, or needs a resync.
 	d.followOtherPrimary()
-	if d.disk == state.UpToDate && !pl.leads {
-		d.lineage.Expose(d.lineage.Current())
-		ahead := d.crashed && pl.stamp.Rank == standing.Foremost
-		d.announceData(pl.stamp)
+	if d.disk == state.UpToDate && !cs.leads {
+		d.gens.Expose(d.gens.Current())
+		ahead := d.crashed && cs.stamp.Rank == peerreport.Foremost
+		d.announceData(cs.stamp)
 		if ahead {
 			d.beginGenerationIfDue() // Writes that were answered before the crash may be on no other disk.
 		}
 	}
-	if pl.awaitsFollowers && d.anyMember((*PeerDevice).silent) {
+	if cs.awaitsFollowers && d.anyMember((*PeerDevice).silent) {
 		return
 	}
 	for p := range d.members() {
-		p.judgePeer()
+		p.evaluatePeerDisk()
 	}
 	if d.continueServerChoice() {
 		return
 	}
-	if d.disk == state.UpToDate || pl.leads && d.peerServes() || !d.choose() && (pl.leads || !d.anyMember((*PeerDevice).aboutToServe)) {
-		d.closeDoor(false)
+	if d.disk == state.UpToDate || cs.leads && d.peerServes() || !d.chooseData() && (cs.leads || !d.anyMember((*PeerDevice).aboutToServe)) {
+		d.setAwaitsFollowers(false)
 	}
 }
 
 // evaluateOwnDisk resolves a Primary's Outdated or Consistent disk. The disk becomes UpToDate if it has the data that
 // applications see. Otherwise it becomes Inconsistent, so that it gets a resync.
-func (d *Device) judgeOwnDisk() {
+func (d *Device) evaluateOwnDisk() {
 	if d.disk != state.Outdated && d.disk != state.Consistent {
 		return
 	}
-	if d.peerServes() || d.lineage.LacksWrites() || !d.hasAnsweredWrites(d.lineage.Current()) {
+	if d.peerServes() || d.gens.LacksWrites() || !d.hasAnsweredWrites(d.gens.Current()) {
 		d.c.request("applications see a peer's data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 		return
 	}
-	d.restamp(standing.Counted)
-	d.place.leads = false
+	d.restamp(peerreport.Counted)
+	d.cluster.leads = false
 	d.c.request("the disk has what applications see", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
 }
 
@@ -95,10 +95,10 @@ func (d *Device) leaveUnusedGeneration() {
 		return
 	}
 	switch gen := d.record.rules.Newest().Gen; {
-	case d.c.role == state.Primary && d.successor() != 0 && uuid.Same(d.successor(), d.lineage.Current()):
-		d.lineage.Adopt(d.lineage.Exposed(), true)
-	case !d.c.inUse() && d.isRecordedSuccessor(d.lineage.Current(), gen) && d.wholeDisksRestIn(gen):
-		d.lineage.Adopt(gen, false)
+	case d.c.role == state.Primary && d.successor() != 0 && uuid.Same(d.successor(), d.gens.Current()):
+		d.gens.Adopt(d.gens.Exposed(), true)
+	case !d.c.inUse() && d.isRecordedSuccessor(d.gens.Current(), gen) && d.consistentDisksIdleIn(gen):
+		d.gens.Adopt(gen, false)
 		d.c.markRulesDue()
 	default:
 		return
@@ -111,9 +111,9 @@ func (d *Device) leaveUnusedGeneration() {
 
 // consistentDisksIdleIn reports whether a majority of the voters is connected and knows of no Primary, and gen is the
 // newest generation of a consistent disk among them.
-func (d *Device) wholeDisksRestIn(gen uint64) (found bool) {
+func (d *Device) consistentDisksIdleIn(gen uint64) (found bool) {
 	for p := range d.members() {
-		if theirs := p.peerStanding(); theirs.Whole() && d.isCurrent(theirs.Gen) {
+		if theirs := p.peerReport(); theirs.IsConsistent() && d.isCurrent(theirs.Gen) {
 			if found = uuid.Same(theirs.Gen, gen); !found {
 				return false
 			}
@@ -124,26 +124,26 @@ func (d *Device) wholeDisksRestIn(gen uint64) (found bool) {
 
 // chooseData runs on a Primary without an UpToDate disk. It picks the best data that a peer has, and announces them. It
 // returns false if it has found nothing new to announce.
-func (d *Device) choose() bool {
+func (d *Device) chooseData() bool {
 	var choice cluster.Choice
 	for p := range d.members() {
-		theirs := p.peerStanding()
-		choice.Consider(&cluster.Candidate{Standing: theirs,
+		theirs := p.peerReport()
+		choice.Consider(&cluster.Candidate{Report: theirs,
 			HasAnsweredWrites: d.hasAnsweredWrites(theirs.Gen) && !d.knowsOfNewerData(&theirs),
-			IsShown:           d.lineage.MayExpose(theirs.Gen),
+			IsShown:           d.gens.MayExpose(theirs.Gen),
 			IsOurTarget:       p.repl.IsSource(),
 			HasOtherPrimary:   d.c.anyUnreachable(theirs.Writers),
 			Forks:             d.forksFromOtherPrimary(theirs.Gen),
 		})
 	}
-	pl := &d.place
-	switch choice.Outcome(pl.leads, pl.stamp, d.lineage.Stage()) {
+	cs := &d.cluster
+	switch choice.Outcome(cs.leads, cs.stamp, d.gens.Stage()) {
 	case cluster.NoData:
-		pl.leads = false
+		cs.leads = false
 	case cluster.AnnounceBest:
 		d.forgetAcks() // The acks may be from a peer that is gone, and that had more data.
-		d.lineage.Expose(choice.Best.Standing.Gen)
-		d.announceData(choice.Best.Standing.Stamp)
+		d.gens.Expose(choice.Best.Report.Gen)
+		d.announceData(choice.Best.Report.Stamp)
 		return true
 	}
 	return false
@@ -155,7 +155,7 @@ func (d *Device) choose() bool {
 //
 // Such a Primary has answered no write in the volume, so it accepts any other generation that a peer brings. That is
 // how new-current-uuid --force-resync on a Secondary, or a peer's disk of day 0, gives the volume its first data.
-func (d *Device) knowsOfNewerData(theirs *standing.Standing) bool {
+func (d *Device) knowsOfNewerData(theirs *peerreport.Report) bool {
 	return d.showsNoGeneration() && (theirs.Disk == state.Outdated || !d.isCurrent(theirs.Gen))
 }
 
@@ -173,17 +173,17 @@ func (d *Device) goBackToRecordedGeneration() {
 		return
 	}
 	hasExposed := func(p *PeerDevice) bool {
-		theirs := p.peerStanding()
-		return theirs.Whole() && d.lineage.MayExpose(theirs.Gen)
+		theirs := p.peerReport()
+		return theirs.IsConsistent() && d.gens.MayExpose(theirs.Gen)
 	}
-	exposure := cluster.Exposure{Stage: d.lineage.Stage(),
-		IsNext:       d.lineage.MayExpose(next),
-		HasData:      d.place.leads || d.leaders() != 0,
-		IsInReach:    d.disk >= state.Outdated && d.lineage.MayExpose(d.lineage.Current()) || d.anyMember(hasExposed),
+	exposure := cluster.Exposure{Stage: d.gens.Stage(),
+		IsNext:       d.gens.MayExpose(next),
+		HasData:      d.cluster.leads || d.leaders() != 0,
+		IsInReach:    d.disk >= state.Outdated && d.gens.MayExpose(d.gens.Current()) || d.anyMember(hasExposed),
 		IsRemembered: d.knowsOfNewer(gen),
 	}
 	if exposure.GoesBack() {
-		d.lineage.Withdraw(gen | uuid.PrimaryBit)
+		d.gens.Withdraw(gen | uuid.PrimaryBit)
 		d.c.markRulesDue()
 	}
 }
@@ -193,32 +193,32 @@ func (d *Device) goBackToRecordedGeneration() {
 // refuse our own disk, which may be the only current one (rule AnnounceData).
 func (d *Device) returnToConfirmedGeneration() {
 	c := d.c
-	if d.lineage.Unseen() == 0 || !c.inUse() || !d.recorded() || d.record.rules.Newest().Gen != plainGen(d.lineage.Unseen()) {
+	if d.gens.Unseen() == 0 || !c.inUse() || !d.recorded() || d.record.rules.Newest().Gen != plainGen(d.gens.Unseen()) {
 		return
 	}
-	isNext := d.unseenIsNext() || isDrawnByOther(d.lineage.Unseen(), d.lineage.Exposed(), d.configuredNodes(), c.cfg.NodeID)
+	isNext := d.unseenIsNext() || isDrawnByOther(d.gens.Unseen(), d.gens.Exposed(), d.configuredNodes(), c.cfg.NodeID)
 	if !isNext || d.wasReplaced() || d.disk == state.UpToDate || d.peerServes() {
 		return
 	}
-	d.lineage.UndoWithdrawal()
-	d.place.leads = false
+	d.gens.UndoWithdrawal()
+	d.cluster.leads = false
 	c.markRulesDue()
 }
 
 // announceData makes s the stamp of the data that applications see, and holds all requests until every peer has
 // said whether its disk has the same data.
-func (d *Device) announceData(s standing.Stamp) {
-	s.Rank = standing.Counted
-	d.lineage.DataAnnounced(s.Line, d.recorded())
+func (d *Device) announceData(s peerreport.Stamp) {
+	s.Rank = peerreport.Counted
+	d.gens.DataAnnounced(s.Line, d.recorded())
 	d.setStamp(s)
-	d.place.leads, d.place.knownCurrent = true, true
+	d.cluster.leads, d.cluster.knownCurrent = true, true
 	d.askMembers()
-	d.closeDoor(true)
+	d.setAwaitsFollowers(true)
 }
 
 // askMembers asks each peer for a new status report. It also pings the peer, so that a dead one is found out soon.
 func (d *Device) askMembers() {
-	d.place.askedAt = d.c.now
+	d.cluster.askedAt = d.c.now
 	for p := range d.members() {
 		p.exchange().serial++
 		p.conn.sendPing()
@@ -229,7 +229,7 @@ func (d *Device) askMembers() {
 // silent reports whether an urbd peer has yet to echo the serial number of our latest status report.
 func (p *PeerDevice) silent() bool {
 	w := p.exchange()
-	return p.conn.sendsStandings() && (!w.hasStanding || w.heard.Echo != w.serial)
+	return p.conn.sendsReports() && (!w.hasReport || w.heard.Echo != w.serial)
 }
 
 // answerDue returns the deadline for the peer's answer to something that we asked at the given time.
@@ -237,7 +237,7 @@ func (p *PeerDevice) answerDue(asked int64) int64 {
 	if net := &p.conn.net; net.Timeout != 0 && net.KoCount != 0 {
 		return asked + int64(net.Timeout)*1e8*int64(net.KoCount)
 	}
-	return asked + answerPatience
+	return asked + defaultAnswerTimeout
 }
 
 // awaitedVotes is what a Primary has last asked its peers to store.
@@ -251,12 +251,12 @@ type awaitedVotes struct {
 // awaited. A record may be proposed long after the peers were asked for their status reports, for example when a peer
 // with a hanging disk has been dropped.
 func (d *Device) noteAwaitedVotes() *awaitedVotes {
-	a, rules := &d.place.awaited, &d.record.rules
+	a, rules := &d.cluster.awaited, &d.record.rules
 	newest, peers := rules.Newest().Position, rules.Awaited()
 	if newest != a.record || peers&^a.peers != 0 {
 		a.since = d.c.now
 	}
-	a.record, a.peers, a.since = newest, peers, max(a.since, d.place.askedAt)
+	a.record, a.peers, a.since = newest, peers, max(a.since, d.cluster.askedAt)
 	return a
 }
 
@@ -265,23 +265,23 @@ func (d *Device) answerTimer() {
 	if d.attachAwaitsStoredDisk() {
 		d.dropUnstoredPeers()
 	}
-	begins := d.lineage.Stage() > lineage.Wanted // In the earlier stages no peer has been asked.
-	if !d.place.awaitsFollowers && !begins {
+	begins := d.gens.Stage() > generation.Wanted // In the earlier stages no peer has been asked.
+	if !d.cluster.awaitsFollowers && !begins {
 		return
 	}
-	if by := d.place.survivorDeadline; by > d.c.now {
+	if by := d.cluster.survivorDeadline; by > d.c.now {
 		d.c.wake(by)
 	} else if by != 0 {
 		d.c.markRulesDue()
 	}
 	votes := d.noteAwaitedVotes()
 	for p := range d.members() {
-		owesStanding := p.silent() || begins && p.lags() || d.lineage.Stage() == lineage.Informing && p.isNoInformantYet()
+		owesReport := p.silent() || begins && p.lags() || d.gens.Stage() == generation.Informing && p.isNoCurrentVoterYet()
 		owesVote := begins && votes.peers&p.conn.node() != 0
-		switch due, voteDue := p.answerDue(d.place.askedAt), p.answerDue(votes.since); {
+		switch due, voteDue := p.answerDue(d.cluster.askedAt), p.answerDue(votes.since); {
 		case due > d.c.now:
 			d.c.wake(due)
-		case owesStanding:
+		case owesReport:
 			p.conn.fail(state.Timeout, state.CauseTimeout, "the peer does not say whether it has the Primary's data")
 		case owesVote && voteDue > d.c.now:
 			d.c.wake(voteDue)
@@ -292,9 +292,9 @@ func (d *Device) answerTimer() {
 }
 
 // setAwaitsFollowers holds new requests in the admission queue until the peers have answered, or releases them.
-func (d *Device) closeDoor(closed bool) {
-	if d.place.awaitsFollowers != closed {
-		d.place.awaitsFollowers = closed
+func (d *Device) setAwaitsFollowers(awaits bool) {
+	if d.cluster.awaitsFollowers != awaits {
+		d.cluster.awaitsFollowers = awaits
 		d.c.markRulesDue()
 	}
 }
@@ -305,12 +305,12 @@ func (d *Device) promotedInCluster(forced bool) {
 	if forced {
 		d.beginForcedGeneration()
 	}
-	d.place.leads = false
+	d.cluster.leads = false
 	d.askMembers()
-	d.closeDoor(true)
+	d.setAwaitsFollowers(true)
 }
 
 // leadsAlong reports whether the peer is a second Primary that has never been separated from us.
 func (p *PeerDevice) leadsAlong() bool {
-	return p.leads() && (!p.conn.sendsStandings() || p.peerStanding().Stamp.Line == p.dev.place.stamp.Line)
+	return p.leads() && (!p.conn.sendsReports() || p.peerReport().Stamp.Line == p.dev.cluster.stamp.Line)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -33,20 +33,20 @@ type membership struct {
 }
 
 // clusterState is the state of a volume in its cluster.
-type place struct {
-	stamp              standing.Stamp // Names the data of our disk. On a Primary it names the data that applications see.
-	leads              bool           // We are Primary, and have data on our own disk or on a peer's.
-	lacksStamp         bool           // We attached a disk as Primary and have not evaluated it, so stamp may not name its data.
-	undercounts        bool           // We lead, and stamp may lack writes of the other Primary: see leapPastOtherWriter.
-	joinedBesideTwo    bool           // Our disk began to follow two Primaries, and was compared with only one of them.
-	follows            bool           // Our disk has the data of a Primary, and gets its writes.
-	knownCurrent       bool           // No absent node can have written without this disk, so it may become UpToDate.
-	writers            nodes.Set      // The peers that write to us, or did so and whose last writes are not yet stable and marked.
-	flushingLostWriter bool           // The last writes of a lost Primary are being flushed.
-	pendingPeerAcks    int            // How many writes wait for the P_PEER_ACK that says which nodes have them.
-	knownUpTo          uint64         // The stamp's position just before those writes.
-	pendingBeforeStamp int            // How many of those writes came before the stamp was replaced.
-	watchesWrites      bool           // A rule waits for the stamp to advance, so each write runs the rules again.
+type clusterState struct {
+	stamp              peerreport.Stamp // Names the data of our disk. On a Primary it names the data that applications see.
+	leads              bool             // We are Primary, and have data on our own disk or on a peer's.
+	lacksStamp         bool             // We attached a disk as Primary and have not evaluated it, so stamp may not name its data.
+	undercounts        bool             // We lead, and stamp may lack writes of the other Primary: see leapPastOtherWriter.
+	joinedBesideTwo    bool             // Our disk began to follow two Primaries, and was compared with only one of them.
+	follows            bool             // Our disk has the data of a Primary, and gets its writes.
+	knownCurrent       bool             // No absent node can have written without this disk, so it may become UpToDate.
+	writers            nodes.Set        // The peers that write to us, or did so and whose last writes are not yet stable and marked.
+	flushingLostWriter bool             // The last writes of a lost Primary are being flushed.
+	pendingPeerAcks    int              // How many writes wait for the P_PEER_ACK that says which nodes have them.
+	knownUpTo          uint64           // The stamp's position just before those writes.
+	pendingBeforeStamp int              // How many of those writes came before the stamp was replaced.
+	watchesWrites      bool             // A rule waits for the stamp to advance, so each write runs the rules again.
 	// We voted for a resize that makes our disk Inconsistent, so we do not answer a Primary that wants to
 	// begin a generation.
 	yieldsToResize bool
@@ -67,8 +67,8 @@ type place struct {
 	// growthRefused counts how often in a row the cluster has refused that growth, up to growthTries.
 	growthRefused int
 
-	partOf   uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
-	rechecks bool   // We were demoted without quorum, and have not had the resync of resync_recheck.go.
+	partialGeneration uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
+	rechecks          bool   // We were demoted without quorum, and have not had the resync of resync_recheck.go.
 
 	// passedTo has the peers to which we have offered a single pass (see resync_unstable_source.go), and which have not
 	// said since that our Primaries write to them. These peers count as lacking every write that reaches us, because
@@ -80,20 +80,20 @@ type place struct {
 	// these peers show the difference.
 	mayHaveFailedWrite nodes.Set
 
-	restEnds int64 // If our disk fails a write before this time, it accepts no resync until then.
-	rests    bool  // Our disk has failed such a write, and holdoffEnds has not come yet.
+	holdoffEnds  int64 // If our disk fails a write before this time, it accepts no resync until then.
+	delaysResync bool  // Our disk has failed such a write, and holdoffEnds has not come yet.
 
-	awaited   awaitedVotes
-	informant informant
-	excusedBy nodes.Set // The peers that exclude us from quorum: we left them Outdated, and have not met them since.
+	awaited      awaitedVotes
+	currentVoter currentVoter
+	excludedBy   nodes.Set // The peers that exclude us from quorum: we left them Outdated, and have not met them since.
 }
 
 // peerExchange is the state of a volume between two nodes of a cluster. It lasts as long as their connection.
 type peerExchange struct {
-	heard, sent standing.Standing  // The last status report that we got from the peer, and the last one that we sent.
-	hasStanding bool               // We have received a status report from the peer.
-	next        *standing.Standing // A status report that takes effect with the peer's next P_STATE.
-	nextSaid    *uuid9.Said        // Generations that take effect with the peer's next P_STATE.
+	heard, sent peerreport.Report  // The last status report that we got from the peer, and the last one that we sent.
+	hasReport   bool               // We have received a status report from the peer.
+	next        *peerreport.Report // A status report that takes effect with the peer's next P_STATE.
+	nextUUIDs   *uuid9.Ancestry    // Generations that take effect with the peer's next P_STATE.
 	last        wire.StateWord     // The peer's last P_STATE.
 	claimedDisk state.Disk         // The state of the peer's disk, as the peer reports it.
 	quorate     bool               // The peer reports that it has quorum.
@@ -101,20 +101,20 @@ type peerExchange struct {
 	serial      uint32             // Grows when we want a fresh answer. The peer echoes it in its status report.
 	fedFrom     uint64             // If the peer is Primary, the position of its stamp from which we get its writes.
 
-	misfit misfit // Why the size of the peer's volume keeps us from connecting.
+	sizeMismatch sizeMismatch // Why the size of the peer's volume keeps us from connecting.
 
-	ruledKin         uuid9.Kin // How our generation relates to the peer's by the decision of a policy or an administrator.
-	losingGeneration uint64    // The generation that lost that decision. The decision holds while the losing node has it.
-	losesUnasked     bool      // No one decided: the losing disk is Inconsistent, and takes the data of any source.
+	resolvedRelation uuid9.Relation // How our generation relates to the peer's by the decision of a policy or an administrator.
+	losingGeneration uint64         // The generation that lost that decision. The decision holds while the losing node has it.
+	losesUnasked     bool           // No one decided: the losing disk is Inconsistent, and takes the data of any source.
 
 	offer cluster.Offer
 	// resyncFailed is true if a resync from the peer's present disk left blocks out, and our disk has not been UpToDate
 	// since.
-	resyncFailed bool
-	needs        uint64 // The data that the source has sent contain writes up to this stamp position.
-	missed       uint64 // The position of the last write of a third node that we got and the peer did not.
-	stopgap      stopgap
-	givesPass    bool // Our last offer to the peer was that of a single pass.
+	resyncFailed   bool
+	needs          uint64 // The data that the source has sent contain writes up to this stamp position.
+	missed         uint64 // The position of the last write of a third node that we got and the peer did not.
+	unstableSource unstableSource
+	givesPass      bool // Our last offer to the peer was that of a single pass.
 
 	kernel kernelpeer.Mirror // What the peer has decided, if it is a kernel.
 	pinged bool              // The kernel peer has yet to answer a ping.
@@ -165,22 +165,22 @@ func (n *Connection) node() nodes.Set { return nodes.Of(int(n.peer)) }
 // setStamp replaces the stamp of our disk. If the new stamp has another line or a lower count, the writes that still
 // wait for a P_PEER_ACK have no valid position in it. The new stamp names data that contain those writes, so each of
 // them gets the stamp's position. Our status report has the flag HasUntrackedWrites until their P_PEER_ACK has come.
-func (d *Device) setStamp(s standing.Stamp) {
-	pl := &d.place
-	if pl.pendingPeerAcks > 0 && (s.Line != pl.stamp.Line || s.At < pl.stamp.At) {
-		pl.pendingBeforeStamp = 0
+func (d *Device) setStamp(s peerreport.Stamp) {
+	cs := &d.cluster
+	if cs.pendingPeerAcks > 0 && (s.Line != cs.stamp.Line || s.At < cs.stamp.At) {
+		cs.pendingBeforeStamp = 0
 		for w := range d.pendingWrites(nil) {
 			w.at, w.beforeStamp = s.At, true
-			pl.pendingBeforeStamp++
+			cs.pendingBeforeStamp++
 		}
 	}
-	pl.stamp = s
+	cs.stamp = s
 }
 
 // restamp gives our disk a stamp that no other disk has. The disk no longer follows a Primary.
-func (d *Device) restamp(rank standing.Rank) {
-	d.setStamp(standing.Stamp{Rank: rank, Line: d.c.random()})
-	d.place.follows = false
+func (d *Device) restamp(rank peerreport.Rank) {
+	d.setStamp(peerreport.Stamp{Rank: rank, Line: d.c.random()})
+	d.cluster.follows = false
 	d.invalidateAnswers()
 }
 
@@ -192,11 +192,11 @@ func (d *Device) invalidateAnswers() {
 			p.lastMarkedAt = 0
 		}
 	}
-	d.askForStandings()
+	d.askForReports()
 }
 
-// askForStandings makes each connected peer count as silent until it has answered our next status report.
-func (d *Device) askForStandings() {
+// askForReports makes each connected peer count as silent until it has answered our next status report.
+func (d *Device) askForReports() {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.usable() {
 			p.exchange().serial++
@@ -223,12 +223,12 @@ func (d *Device) peerServes() bool {
 
 // hasAnsweredWrites reports whether generation gen contains every write that our applications were told is done.
 func (d *Device) hasAnsweredWrites(gen uint64) bool {
-	return d.showsNoGeneration() || d.lineage.MayExpose(gen) || d.succeeds(gen, d.lineage.Exposed(), d.c.cfg.NodeID)
+	return d.showsNoGeneration() || d.gens.MayExpose(gen) || d.succeeds(gen, d.gens.Exposed(), d.c.cfg.NodeID)
 }
 
 // showsNoGeneration reports whether applications have seen nothing yet, or only a disk that has never had data.
 func (d *Device) showsNoGeneration() bool {
-	return d.lineage.Exposed() == 0 || d.lineage.MayExpose(uuid.JustCreated)
+	return d.gens.Exposed() == 0 || d.gens.MayExpose(uuid.JustCreated)
 }
 
 // succeeds reports whether the given Primary may have begun gen right after parent.
@@ -239,10 +239,10 @@ func (d *Device) succeeds(gen, parent uint64, primary uint8) bool {
 // shownOrOwn returns the generation that applications see if we are a Primary with data, and that of our disk
 // otherwise.
 func (d *Device) shownOrOwn() uint64 {
-	if d.place.leads {
-		return d.lineage.Exposed()
+	if d.cluster.leads {
+		return d.gens.Exposed()
 	}
-	return d.lineage.Current()
+	return d.gens.Current()
 }
 
 // anyMember reports whether holds is true for at least one peer that the volume replicates with.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -42,12 +42,12 @@ import (
 // that generation follows theirs. Otherwise a server that still has our old generation would start a second
 // line of generations.
 func (d *Device) followOtherPrimary() {
-	if d.place.leads || d.disk == state.UpToDate {
+	if d.cluster.leads || d.disk == state.UpToDate {
 		return
 	}
 	for p := range d.members() {
-		if shown := p.peerStanding().Shown; p.leads() && (d.place.awaitsFollowers || p.goesOnFromOurs(shown)) {
-			d.lineage.Expose(shown)
+		if shown := p.peerReport().Shown; p.leads() && (d.cluster.awaitsFollowers || p.goesOnFromOurs(shown)) {
+			d.gens.Expose(shown)
 		}
 	}
 }
@@ -56,13 +56,13 @@ func (d *Device) followOtherPrimary() {
 // after the one that we withdrew.
 func (p *PeerDevice) goesOnFromOurs(gen uint64) bool {
 	d, peer := p.dev, int(p.conn.peer)
-	return uuid9.IsChild(gen, d.lineage.Exposed(), peer) || d.withdrewGeneration() && uuid9.IsChild(gen, d.lineage.Unseen(), peer)
+	return uuid9.IsChild(gen, d.gens.Exposed(), peer) || d.withdrewGeneration() && uuid9.IsChild(gen, d.gens.Unseen(), peer)
 }
 
 // followedPeerFrom reports whether our disk has a generation that another Primary began right after gen.
 func (d *Device) followedPeerFrom(gen uint64) bool {
 	return slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
-		return p != nil && uuid9.IsChild(d.lineage.Current(), gen, int(p.conn.peer))
+		return p != nil && uuid9.IsChild(d.gens.Current(), gen, int(p.conn.peer))
 	})
 }
 
@@ -75,7 +75,7 @@ func (d *Device) withdrewGeneration() bool {
 // unseenIsNext reports whether the withdrawn generation, in which applications saw nothing, is the successor
 // of the exposed one.
 func (d *Device) unseenIsNext() bool {
-	return uuid9.IsChild(d.lineage.Unseen(), d.lineage.Exposed(), int(d.c.cfg.NodeID))
+	return uuid9.IsChild(d.gens.Unseen(), d.gens.Exposed(), int(d.c.cfg.NodeID))
 }
 
 // exposeNewerGeneration exposes the peer's generation to applications that wait for data, if the other Primary has written
@@ -83,25 +83,25 @@ func (d *Device) unseenIsNext() bool {
 // applications have seen answered.
 func (p *PeerDevice) exposeNewerGeneration() {
 	d, c := p.dev, p.dev.c
-	if !c.isCluster() || !p.conn.allowsTwoPrimaries() || !c.resuming && (d.place.leads || d.disk == state.UpToDate) {
+	if !c.isCluster() || !p.conn.allowsTwoPrimaries() || !c.resuming && (d.cluster.leads || d.disk == state.UpToDate) {
 		return
 	}
-	others, said := p.peerStanding().Writers&^c.self(), p.exchange().said
+	others, said := p.peerReport().Writers&^c.self(), p.exchange().peerUUIDs
 	if others == 0 && !p.hasDataOfFormerPartner() || !c.resuming && c.anyUnreachable(others) {
 		return
 	}
 	// The record's next generation is exposed at once too. Otherwise the peer's disk would seem Outdated for a
 	// moment when the record moves on, and that would end a resync from it.
-	if p.isPastExposed() || c.resuming && said != nil && d.isRecordedSuccessor(said.Current, d.lineage.Exposed()) {
-		d.lineage.Expose(said.Current)
+	if p.isPastExposed() || c.resuming && said != nil && d.isRecordedSuccessor(said.Current, d.gens.Exposed()) {
+		d.gens.Expose(said.Current)
 	}
 }
 
 // hasDataOfOtherPrimary reports whether another Primary writes to the peer's disk, or has written to it and
 // exposeNewerGeneration has chosen those data over our own.
 func (p *PeerDevice) hasDataOfOtherPrimary() bool {
-	d, theirs := p.dev, p.peerStanding()
-	isChosen := d.recorded() && d.lineage.MayExpose(theirs.Gen) && !d.lineage.MayExpose(d.lineage.Current())
+	d, theirs := p.dev, p.peerReport()
+	isChosen := d.recorded() && d.gens.MayExpose(theirs.Gen) && !d.gens.MayExpose(d.gens.Current())
 	return theirs.Writers&^d.c.self() != 0 || isChosen
 }
 
@@ -109,11 +109,11 @@ func (p *PeerDevice) hasDataOfOtherPrimary() bool {
 // Primary can use no server until the server has this generation, so we must not wait for a write of our
 // own.
 func (d *Device) beginAgain() {
-	if !d.place.leads || !d.withdrewGeneration() {
+	if !d.cluster.leads || !d.withdrewGeneration() {
 		return
 	}
 	if d.anyMember(func(p *PeerDevice) bool {
-		return p.conn.role == state.Primary && uuid.Same(p.peerStanding().Shown, d.lineage.Unseen())
+		return p.conn.role == state.Primary && uuid.Same(p.peerReport().Shown, d.gens.Unseen())
 	}) {
 		d.beginGenerationIfDue()
 	}
@@ -122,9 +122,9 @@ func (d *Device) beginAgain() {
 // aboutToServe reports whether the peer follows a Primary that has begun a generation, and only one of these
 // two nodes has told us of that generation so far.
 func (p *PeerDevice) aboutToServe() bool {
-	theirs := p.peerStanding()
-	return theirs.Is(standing.Follows) && p.dev.anyMember(func(q *PeerDevice) bool {
-		shown, leader := q.peerStanding().Shown, int(q.conn.peer)
+	theirs := p.peerReport()
+	return theirs.Is(peerreport.Follows) && p.dev.anyMember(func(q *PeerDevice) bool {
+		shown, leader := q.peerReport().Shown, int(q.conn.peer)
 		return q.leads() && theirs.Writers.Has(leader) && (uuid9.IsChild(shown, theirs.Gen, leader) || uuid9.IsChild(theirs.Gen, shown, leader))
 	})
 }
@@ -132,14 +132,14 @@ func (p *PeerDevice) aboutToServe() bool {
 // forksFromOtherPrimary reports whether we would go on in the generation gen while the other Primary goes on in a
 // different one.
 func (d *Device) forksFromOtherPrimary(gen uint64) bool {
-	return !d.place.leads && d.anyMember(func(p *PeerDevice) bool {
-		return p.conn.sendsStandings() && p.leads() && !uuid.Same(p.peerStanding().Shown, gen)
+	return !d.cluster.leads && d.anyMember(func(p *PeerDevice) bool {
+		return p.conn.sendsReports() && p.leads() && !uuid.Same(p.peerReport().Shown, gen)
 	})
 }
 
 // hasSecondPrimary reports whether another node is Primary, with or without data, or has only just ceased to be.
 func (d *Device) hasSecondPrimary() bool {
-	return d.place.writers != 0 || d.anyMember(func(p *PeerDevice) bool { return p.conn.role == state.Primary })
+	return d.cluster.writers != 0 || d.anyMember(func(p *PeerDevice) bool { return p.conn.role == state.Primary })
 }
 
 // stampLeap must exceed the number of writes that a Primary makes while there is a second one. At 100,000 writes a
@@ -151,9 +151,9 @@ const stampLeap = 1 << 44
 // only our own writes. The followers' count would then go back, and their old status reports would claim positions that
 // are given to new writes (rule DualPrimaryData).
 func (d *Device) leapPastOtherWriter() {
-	if pl := &d.place; pl.undercounts && pl.leads && pl.writers == 0 {
-		pl.stamp.At += stampLeap
-		pl.undercounts = false
+	if cs := &d.cluster; cs.undercounts && cs.leads && cs.writers == 0 {
+		cs.stamp.At += stampLeap
+		cs.undercounts = false
 	}
 }
 
@@ -167,68 +167,70 @@ func (d *Device) leapPastOtherWriter() {
 // countsTwoWriters reports whether our stamp counts the writes of two Primaries, given that a peer writes to us. After
 // a demotion that stays so until we have taken the count of the remaining Primary.
 func (d *Device) countsTwoWriters() bool {
-	wasOneOfTwo := func(p *PeerDevice) bool { return p != nil && p.ledBesideAnother && d.place.writers&p.conn.node() != 0 }
-	return d.place.leads || bits.OnesCount64(uint64(d.place.writers)) > 1 || slices.ContainsFunc(d.peerDevices(), wasOneOfTwo)
+	wasOneOfTwo := func(p *PeerDevice) bool {
+		return p != nil && p.ledBesideAnother && d.cluster.writers&p.conn.node() != 0
+	}
+	return d.cluster.leads || bits.OnesCount64(uint64(d.cluster.writers)) > 1 || slices.ContainsFunc(d.peerDevices(), wasOneOfTwo)
 }
 
 // lostOneOfTwo handles the loss of one of two Primaries. It is called when all writes of the Primaries in gone are
 // stable here, and are marked toward the nodes that may lack them.
 func (d *Device) lostOneOfTwo(gone nodes.Set) {
-	pl := &d.place
-	if pl.leads && d.disk != state.UpToDate {
+	cs := &d.cluster
+	if cs.leads && d.disk != state.UpToDate {
 		d.awaitServers(bits.TrailingZeros64(uint64(gone)) > int(d.c.cfg.NodeID))
 		return
 	}
-	follows := pl.follows && d.leaders() != 0 && d.directLeader() == nil
-	d.restamp(standing.Counted) // The old stamp's position does not tell whose writes it has counted.
-	pl.follows = follows
+	follows := cs.follows && d.leaders() != 0 && d.directLeader() == nil
+	d.restamp(peerreport.Counted) // The old stamp's position does not tell whose writes it has counted.
+	cs.follows = follows
 }
 
 // awaitServers holds requests until our servers have lost the other Primary too. That Primary may be alive and waiting
 // for the same thing. The node for which first is true has priority: it waits twice as long, so the other node times
 // out and gives way.
 func (d *Device) awaitServers(first bool) {
-	var patience int64
+	var timeout int64
 	for p := range d.members() {
-		patience = max(patience, p.conn.pingInterval()+2*p.conn.pingTimeout())
+		timeout = max(timeout, p.conn.pingInterval()+2*p.conn.pingTimeout())
 	}
 	if first {
-		patience *= 2
+		timeout *= 2
 	}
-	d.place.survivorDeadline = d.c.now + max(patience, 1)
+	d.cluster.survivorDeadline = d.c.now + max(timeout, 1)
 	d.askMembers()
-	d.closeDoor(true)
+	d.setAwaitsFollowers(true)
 }
 
 // continueServerChoice continues the wait for the servers, and chooses among them when the wait is over. It is called
 // when all peers have answered, and reports whether requests still have to wait.
 func (d *Device) continueServerChoice() (waits bool) {
-	pl := &d.place
-	by, stray := pl.survivorDeadline, d.strayFollower()
-	pl.survivorDeadline = 0
-	if !pl.leads {
+	cs := &d.cluster
+	by, stray := cs.survivorDeadline, d.strayFollower()
+	cs.survivorDeadline = 0
+	if !cs.leads {
 		return false
 	}
 	next := cluster.Survivor{HasGoodDisk: d.disk == state.UpToDate, Waiting: by != 0, TimeIsUp: d.c.now >= by,
 		ServersTaken: d.anyMember((*PeerDevice).servesAnother), HasStray: stray != nil}.Next()
 	switch next {
 	case cluster.Restamp:
-		d.restamp(standing.Counted)
+		d.restamp(peerreport.Counted)
 	case cluster.GiveWay:
 		d.giveWay()
 	case cluster.AwaitServers:
 		d.awaitServers(true)
 	case cluster.KeepWaiting:
-		pl.survivorDeadline = by
+		cs.survivorDeadline = by
 	case cluster.AdoptStray:
-		d.announceData(stray.peerStanding().Stamp)
+		d.announceData(stray.peerReport().Stamp)
 	}
 	return next >= cluster.AwaitServers
 }
 
 // giveWay stops using our servers, because they follow a Primary that we cannot reach. We then have no data.
 func (d *Device) giveWay() {
-	d.place.leads = false
+	d.cluster.leads = false
 	d.c.request("its servers have another Primary", func(s *resource.State) {
 		for p := range d.members() {
 			if p.disk == state.UpToDate {
@@ -240,12 +242,12 @@ func (d *Device) giveWay() {
 
 // strayFollower returns a peer that follows us as the only Primary but has a stamp of its own, or nil.
 func (d *Device) strayFollower() *PeerDevice {
-	if d.place.writers != 0 {
+	if d.cluster.writers != 0 {
 		return nil
 	}
 	for p := range d.members() {
 		s := &p.exchange().heard
-		if p.conn.sendsStandings() && !p.silent() && p.disk == state.UpToDate && s.Is(standing.Follows) && s.Writers == d.c.self() && s.Stamp.Line != d.place.stamp.Line {
+		if p.conn.sendsReports() && !p.silent() && p.disk == state.UpToDate && s.Is(peerreport.Follows) && s.Writers == d.c.self() && s.Stamp.Line != d.cluster.stamp.Line {
 			return p
 		}
 	}
@@ -255,15 +257,15 @@ func (d *Device) strayFollower() *PeerDevice {
 // servesAnother reports whether the peer's disk is at least Outdated and takes the writes of a Primary that
 // we cannot reach.
 func (p *PeerDevice) servesAnother() bool {
-	theirs := p.peerStanding()
-	return p.conn.sendsStandings() && theirs.Whole() && p.dev.c.anyUnreachable(theirs.Writers)
+	theirs := p.peerReport()
+	return p.conn.sendsReports() && theirs.IsConsistent() && p.dev.c.anyUnreachable(theirs.Writers)
 }
 
 // pingDroppedWriters pings those of our writers that another Primary has just dropped, to find out soon whether
 // they are still alive.
 func (d *Device) pingDroppedWriters(dropped nodes.Set) {
 	for p := range d.members() {
-		if dropped&d.place.writers&p.conn.node() != 0 {
+		if dropped&d.cluster.writers&p.conn.node() != 0 {
 			p.conn.checkAlive()
 		}
 	}
@@ -274,14 +276,14 @@ func (d *Device) pingDroppedWriters(dropped nodes.Set) {
 
 // proposedGenerationToAdopt returns a proposed generation that the peer already has and that we may move to, or 0. The peer
 // may be the Primary that made the proposal, and has come back with the only disk of that generation.
-func (p *PeerDevice) proposedGenerationToAdopt(is *standing.Standing) uint64 {
+func (p *PeerDevice) proposedGenerationToAdopt(is *peerreport.Report) uint64 {
 	switch d := p.dev; {
-	case !d.place.leads && !d.place.follows:
+	case !d.cluster.leads && !d.cluster.follows:
 	case !p.established():
 		if gen := d.generationToFinish(); uuid.Same(is.Gen, gen) {
 			return gen
 		}
-	case is.Is(standing.Follows) || is.Is(standing.Leads):
+	case is.Is(peerreport.Follows) || is.Is(peerreport.Leads):
 		for _, q := range d.peerDevices() {
 			if q != nil && q.hasOpenProposal() && uuid.Same(is.Shown, q.proposal.Next) {
 				return q.proposal.Next
@@ -321,6 +323,6 @@ func (d *Device) generationToFinish() uint64 {
 // aheadByProposal reports whether our disk has a generation that a Primary proposed as the successor of gen.
 func (d *Device) aheadByProposal(gen uint64) bool {
 	return slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
-		return p != nil && p.proposal.Led(gen, d.lineage.Current())
+		return p != nil && p.proposal.Led(gen, d.gens.Current())
 	})
 }

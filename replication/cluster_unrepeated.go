@@ -15,9 +15,9 @@ import (
 // We therefore list the writes that a peer has missed within our generation, until their Primary has repeated them. A
 // write that has lost a conflict is always repeated.
 
-// mostUnrepeated limits the list of writes that a peer has missed. If the peer misses more, it counts as lacking a
+// maxUnrepeated limits the list of writes that a peer has missed. If the peer misses more, it counts as lacking a
 // write until it gets a resync, or a new generation leaves it behind.
-const mostUnrepeated = 1024
+const maxUnrepeated = 1024
 
 // noteUnrepeated adds a third node's write that the peer has missed. It must be called before the write is marked.
 func (p *PeerDevice) noteUnrepeated(w *gotWrite) {
@@ -25,8 +25,8 @@ func (p *PeerDevice) noteUnrepeated(w *gotWrite) {
 		p.unrepeated = p.unrepeated[:0] // The disks have been equal since, or the generations tell them apart.
 	}
 	switch {
-	case !p.hasOurGeneration() || bits.OnesCount64(uint64(p.dev.place.writers)) < 2:
-	case len(p.unrepeated) < mostUnrepeated:
+	case !p.hasOurGeneration() || bits.OnesCount64(uint64(p.dev.cluster.writers)) < 2:
+	case len(p.unrepeated) < maxUnrepeated:
 		p.unrepeated = append(p.unrepeated, transfer.Span{From: w.from, End: w.from + w.n})
 	default:
 		p.unrepeated[0] = transfer.Span{} // No write has this range.
@@ -37,25 +37,25 @@ func (p *PeerDevice) noteUnrepeated(w *gotWrite) {
 // missed a write. Usually we keep no bitmap UUID toward such a peer. Beside two Primaries we may still keep one,
 // because the peer can follow one of them into a generation before the other says who has its write.
 func (p *PeerDevice) hasOurGeneration() bool {
-	return p.gen().Bitmap == 0 || p.followsBesideTwoPrimaries() && uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
+	return p.gen().Bitmap == 0 || p.followsBesideTwoPrimaries() && uuid.Same(p.peerReport().Gen, p.dev.gens.Current())
 }
 
 // followsBesideTwoPrimaries reports whether two Primaries write to us, and the peer has a good disk. One of them may
 // take that disk into a new generation, although it lacks a write of the other.
 func (p *PeerDevice) followsBesideTwoPrimaries() bool {
-	if !p.established() || !p.conn.sendsStandings() || p.disk != state.UpToDate {
+	if !p.established() || !p.conn.sendsReports() || p.disk != state.UpToDate {
 		return false
 	}
-	mine := p.ourStanding()
-	return mine.TwoWrite()
+	mine := p.ourReport()
+	return mine.HasTwoWriters()
 }
 
 // noteLeftBehind forgets which writes a peer has missed once its older generation shows that it needs a resync.
 func (p *PeerDevice) noteLeftBehind() {
-	if !p.dirtyInSameGeneration || !p.conn.sendsStandings() || p.disk == state.UpToDate || p.gen().Bitmap == 0 {
+	if !p.dirtyInSameGeneration || !p.conn.sendsReports() || p.disk == state.UpToDate || p.gen().Bitmap == 0 {
 		return
 	}
-	if kin, ok := p.kin(); ok && kin == uuid9.Newer {
+	if relation, ok := p.relation(); ok && relation == uuid9.Newer {
 		p.dirtyInSameGeneration = false
 	}
 }
@@ -71,7 +71,7 @@ func (p *PeerDevice) noteRepeated(w *gotWrite) {
 // mayLackWrite reports whether the peer has missed a write of our generation that it is not known to have got
 // since. A Primary does not list its own writes, so it takes any bit of the present generation for a missed write.
 func (p *PeerDevice) mayLackWrite() bool {
-	return p.dirtyInSameGeneration && (p.dev.place.leads || len(p.unrepeated) > 0)
+	return p.dirtyInSameGeneration && (p.dev.cluster.leads || len(p.unrepeated) > 0)
 }
 
 // hasWriteThatPeerLacks reports whether our disk has a write that some peer may lack, although the generations do not
@@ -89,5 +89,5 @@ func (d *Device) hasWriteThatPeerLacks() bool {
 // was still on its way to the other disks when ours joined them as equal. A Primary with a good disk has a bit for it,
 // and takes a new stamp itself.
 func (d *Device) mayLackCountedWrite() bool {
-	return d.place.joinedBesideTwo && d.disk > state.Inconsistent && d.directLeader() == nil
+	return d.cluster.joinedBesideTwo && d.disk > state.Inconsistent && d.directLeader() == nil
 }

@@ -3,8 +3,8 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/internal/store"
-	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -18,7 +18,7 @@ type CmdKind uint8
 // The comment on each command lists the fields of Command that it uses.
 const (
 	CmdNone           CmdKind = iota
-	CmdNewVolume              // Vol, Vote, CacheKept
+	CmdNewVolume              // Vol, Vote, CacheTrusted
 	CmdDelVolume              // Vol
 	CmdNewPeer                // Peer, Net. It makes a StandAlone connection, which ConnOf finds. The Reply has no Text.
 	CmdDelPeer                // Peer
@@ -58,9 +58,9 @@ const (
 	CmdOpeners       // Peer, Openers. It answers an AccessQuery with Promotion.
 	CmdVoteStored    // Vol, Of, Unstored. It answers a StoreVote.
 	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
-	CmdLook          // Vol, Compare. The Reply has Comparison.
+	CmdCompare       // Vol, Compare. The Reply has Comparison.
 	CmdCloseChecked  // Peer. It answers an AccessQuery with Disconnect.
-	CmdSeal          // Vol, ChecksumEpoch, Capacity with the present layout. The Reply waits until the epoch is stable.
+	CmdChecksumEpoch // Vol, ChecksumEpoch, Capacity with the present layout. The Reply waits until the epoch is stable.
 	CmdRenewLeases   // A Primary asks for its leases as a read would. VolumeFacts.ConfirmedAt has the result.
 	CmdUsers         // Users. It reports a change in the applications that have a volume of a Secondary open.
 	CmdLimitRoom     // Vol, Size, Zeroes, KeepsData. The disk offers no more than Size. The Reply waits until that is stable.
@@ -69,8 +69,8 @@ const (
 // Shown describes the data that a Primary's applications saw on a volume. DRBD calls them the exposed data. The shell
 // passes it from one core to the next when an engine is replaced.
 type Shown struct {
-	UUID    uint64 // The exposed data generation.
-	Strayed bool   // Writes were completed that the volume's own disk does not have.
+	UUID            uint64 // The exposed data generation.
+	DiskLacksWrites bool   // Writes were completed that the volume's own disk does not have.
 
 	// Unseen is a generation of a pair that may have reached the volume's disk as that disk failed, and in
 	// which applications saw nothing. It is 0 if there is none.
@@ -94,29 +94,29 @@ const VerifyFrom = ^unit.Sector(0)
 // Command is a request from an administrator or from the shell. Exactly one Reply with its ID answers it,
 // perhaps much later.
 type Command struct {
-	Kind        CmdKind
-	ID          uint64
-	Vol         int
-	Peer        uint8 // The peer's node-id.
-	Force       bool
-	Stays       bool // The disconnect is a command of its own, and no step of taking the resource down.
-	ClearBitmap bool
-	KeepBitmap  bool // For invalidate, from protocol level 120 on: only the marked blocks are resynced.
-	FromPeer    bool // For invalidate: Peer is asked to be the source.
-	NoResync    bool
-	Client      bool   // For a new volume or a detach: the volume is meant to have no disk.
-	Asked       bool   // The command answers Effects.Resize.
-	IsTrial     bool   // For resize: only make the checks that come before any change.
-	KeepsSize   bool   // For resize: only move the meta data. A peer that has asked goes on waiting.
-	InUse       bool   // With Asked: the backing device has more room, but the block device is in use and cannot grow.
-	KeepsData   bool   // For resize: no disk zeroes its new room. For CmdLimitRoom: md.Superblock.HasSpareRoom.
-	Zeroes      bool   // For resize: all disks zero their new room; see ResizeLater. For CmdLimitRoom: the added room is zero.
-	IsZeroing   bool   // For resize: our disk has not finished that yet.
-	Auto        bool   // For primary: an opener of the device wants the promotion, not an administrator.
-	Undo        bool   // For secondary: undo the last promotion, which failed before anybody could open a device.
-	Block       uint32 // The logical block size of the existing block device, in bytes.
-	Size        unit.Sector
-	Seal        md.Seal
+	Kind          CmdKind
+	ID            uint64
+	Vol           int
+	Peer          uint8 // The peer's node-id.
+	Force         bool
+	Stays         bool // The disconnect is a command of its own, and no step of taking the resource down.
+	ClearBitmap   bool
+	KeepBitmap    bool // For invalidate, from protocol level 120 on: only the marked blocks are resynced.
+	FromPeer      bool // For invalidate: Peer is asked to be the source.
+	NoResync      bool
+	Client        bool   // For a new volume or a detach: the volume is meant to have no disk.
+	Asked         bool   // The command answers Effects.Resize.
+	IsTrial       bool   // For resize: only make the checks that come before any change.
+	KeepsSize     bool   // For resize: only move the meta data. A peer that has asked goes on waiting.
+	InUse         bool   // With Asked: the backing device has more room, but the block device is in use and cannot grow.
+	KeepsData     bool   // For resize: no disk zeroes its new room. For CmdLimitRoom: md.Superblock.HasSpareRoom.
+	Zeroes        bool   // For resize: all disks zero their new room; see ResizeLater. For CmdLimitRoom: the added room is zero.
+	IsZeroing     bool   // For resize: our disk has not finished that yet.
+	Auto          bool   // For primary: an opener of the device wants the promotion, not an administrator.
+	Undo          bool   // For secondary: undo the last promotion, which failed before anybody could open a device.
+	Block         uint32 // The logical block size of the existing block device, in bytes.
+	Size          unit.Sector
+	ChecksumEpoch md.ChecksumEpoch
 	// The range of an online verify. With VerifyFrom it starts where the last one stopped, and stops at the
 	// end of the volume.
 	Start, Stop unit.Sector
@@ -128,17 +128,17 @@ type Command struct {
 	Disk     *DiskConf
 	PeerDev  *PeerDeviceConf
 	Res      *ResOpts
-	Look     *look.Request
-	Refused  *Knock // The query that the shell has refused, or nil if it was granted.
+	Compare  *compare.Request
+	Refused  *AccessQuery // The query that the shell has refused, or nil if it was granted.
 
-	Vote       []byte   // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
-	Sightings  []byte   // For CmdNewVolume: the same for its last StoreVote with OfHighWaterMarks.
-	Generation []byte   // For CmdNewVolume: the same for its last StoreVote with OfGeneration.
-	CacheKept  bool     // For CmdNewVolume: the volume's last CacheNote of this boot.
-	Unrecorded bool     // For CmdResumePrimary: the previous engine kept no votes.
-	KeepRecord bool     // For CmdForgetPeer: no administrator has typed the command, so it ends no record.
-	Unstored   bool     // For CmdVoteStored: the vote could not be stored.
-	Of         VotePart // For CmdVoteStored: as in the StoreVote.
+	Vote           []byte   // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
+	HighWaterMarks []byte   // For CmdNewVolume: the same for its last StoreVote with OfHighWaterMarks.
+	Generation     []byte   // For CmdNewVolume: the same for its last StoreVote with OfGeneration.
+	CacheTrusted   bool     // For CmdNewVolume: the volume's last CacheNote of this boot.
+	Unrecorded     bool     // For CmdResumePrimary: the previous engine kept no votes.
+	KeepRecord     bool     // For CmdForgetPeer: no administrator has typed the command, so it ends no record.
+	Unstored       bool     // For CmdVoteStored: the vote could not be stored.
+	Of             VotePart // For CmdVoteStored: as in the StoreVote.
 
 	Openers   Openers // For CmdOpeners.
 	Users     Users
@@ -166,10 +166,10 @@ type Attach struct {
 	Bitmap  *bitmap.Bitmap
 	Limits  QueueLimits
 	Conf    DiskConf
-	Pages   []byte       // Page-aligned memory for meta-data writes, at least MetaPages pages. The core owns it until the detach.
-	MaxSize unit.Sector  // The usable size of the device, in sectors.
-	Spare   []uint64     // Optional memory for a larger bitmap. Without it, a growing bitmap finds its own.
-	Tally   actlog.Tally // What the activity log on disk has counted.
+	Pages   []byte      // Page-aligned memory for meta-data writes, at least MetaPages pages. The core owns it until the detach.
+	MaxSize unit.Sector // The usable size of the device, in sectors.
+	Spare   []uint64    // Optional memory for a larger bitmap. Without it, a growing bitmap finds its own.
+	ALSeq   actlog.Seq  // What the activity log on disk has counted.
 
 	ZeroedFrom unit.Sector // If it is not 0, the shell has just zeroed the disk from there up to Super.RoomLimit.
 }
@@ -212,13 +212,13 @@ type Resize struct {
 //
 // A query with Disconnect says that Peer wants to disconnect from this Primary, which an open has promoted. The shell
 // demotes the node if its last user has gone, and then answers with one CmdCloseChecked.
-type Knock struct {
+type AccessQuery struct {
 	Vol   int
 	Write bool
 
-	Promotion bool
-	Parting   bool
-	Peer      uint8 // node-id
+	Promotion  bool
+	Disconnect bool
+	Peer       uint8 // node-id
 }
 
 // Openers is what the shell has found out about the users of a resource's volumes.

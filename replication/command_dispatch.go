@@ -107,12 +107,12 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 		d.resize(cmd)
 	case CmdLimitRoom:
 		d.limitRoom(cmd)
-	case CmdSeal:
-		d.changeSeal(cmd)
+	case CmdChecksumEpoch:
+		d.changeChecksumEpoch(cmd)
 	case CmdAdmit:
-		d.answerKnock(cmd)
-	case CmdLook:
-		d.beginLook(cmd)
+		d.answerAccessQuery(cmd)
+	case CmdCompare:
+		d.beginComparison(cmd)
 	case CmdPin:
 		d.pin(cmd)
 	default:
@@ -184,7 +184,7 @@ func (c *Core) connect(cmd *Command) {
 	}
 	for _, d := range c.vols {
 		if p := d.peers[n.idx]; d.store.IsOpen() && p.slot < 0 && !p.conf.Client {
-			c.reply(cmd.ID, state.SSUnknownError, d.misfitReason())
+			c.reply(cmd.ID, state.SSUnknownError, d.mismatchReason())
 			return
 		}
 	}
@@ -192,7 +192,7 @@ func (c *Core) connect(cmd *Command) {
 		n.discardOnce, n.net.Tentative = cmd.Net.DiscardMyData, cmd.Net.Tentative
 	}
 	n.hangs = peerHangs{}
-	c.outgrowPair()
+	c.upgradePair()
 	n.want = state.Connecting
 	c.request("connect", func(s *resource.State) { n.of(s).Move(state.Unconnected) })
 	n.reconnect()
@@ -269,7 +269,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		d.store.Sync(c.replyWhenStored(cmd, state.SSSuccess))
 		return
 	}
-	skip := !c.isCluster() && p != nil && p.repl == state.Established && d.lineage.Current() == uuid.JustCreated && cmd.ClearBitmap
+	skip := !c.isCluster() && p != nil && p.repl == state.Established && d.gens.Current() == uuid.JustCreated && cmd.ClearBitmap
 	if !skip {
 		for _, q := range d.peerDevices() {
 			if q != nil && q.conn.usable() {
@@ -281,8 +281,8 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 	if d.recorded() && !cmd.ClearBitmap {
 		// No disk may take a generation that the record has not agreed on (rule AgreeFirst). A Primary begins one as
 		// soon as it has quorum, and every promotion begins one.
-		if d.place.leads {
-			d.lineage.AdminAsked()
+		if d.cluster.leads {
+			d.gens.AdminAsked()
 		}
 		d.chooseOurVersionsForNextResync()
 		d.beginGenerationIfDue()
@@ -290,7 +290,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		return
 	}
 	d.chooseOurVersions(cmd.ClearBitmap)
-	d.lineage.AdminNewCurrent(c.random(), c.role == state.Primary)
+	d.gens.AdminNewCurrent(c.random(), c.role == state.Primary)
 	d.keepParentWithoutEntry()
 	if !cmd.ClearBitmap {
 		d.storeGenerationOfAdmin(c.replyWhenStored(cmd, state.SSSuccess))
@@ -319,8 +319,8 @@ func (d *Device) skipInitialSync(first *PeerDevice) {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.usable() && (p == first || p.repl == state.Established) {
 			p.sendUUIDs(uuid.FlagSkipInitialSync)
-			d.lineage.DropBitmap(int(p.conn.peer))
-			d.lineage.Hear(int(p.conn.peer), uuid.Announced{Gen: p.gen()}) // The peer adopts our generation without saying so.
+			d.gens.DropBitmap(int(p.conn.peer))
+			d.gens.Hear(int(p.conn.peer), uuid.Announced{Gen: p.gen()}) // The peer adopts our generation without saying so.
 			equal = append(equal, p)
 			p.toldToSkip = true
 		}

@@ -27,8 +27,8 @@ func (c *Core) handOver(cmd *Command) {
 	c.demoting = true
 	c.startEpoch()
 	heard := c.announceAbsence()
-	c.when(func() bool { return c.suspended() || c.atRest() }, func() {
-		if !c.atRest() {
+	c.when(func() bool { return c.suspended() || c.isQuiesced() }, func() {
+		if !c.isQuiesced() {
 			c.when(heard, func() {
 				c.reply(cmd.ID, state.SSInTransientState, "I/O is suspended: what waits for it comes again to the next engine")
 			})
@@ -40,7 +40,9 @@ func (c *Core) handOver(cmd *Command) {
 
 // isQuiesced reports whether every request that we hold is in an admission queue and has not touched our disk, and
 // every completed write is stable on the peers or is known to be missing there.
-func (c *Core) atRest() bool { return c.quiet() && c.tl.n == 0 && c.logEmpty() && !c.repeatsWrite() }
+func (c *Core) isQuiesced() bool {
+	return c.quiet() && c.tl.n == 0 && c.logEmpty() && !c.repeatsWrite()
+}
 
 // handedOver clears PRIMARY_IND. It answers the command when that is stable and the peers have heard of our
 // absence.
@@ -61,7 +63,7 @@ func (c *Core) handedOver(cmd *Command, heard func() bool) {
 // peer may lack writes that were answered.
 func (d *Device) owesGenerationForMarks() bool {
 	p := d.onlyPeer()
-	return d.lineage.IsDue() && !d.c.isCluster() && p != nil && p.weight() > 0
+	return d.gens.IsDue() && !d.c.isCluster() && p != nil && p.weight() > 0
 }
 
 // metaIdle reports whether the meta data on all disks match those in memory.
@@ -80,7 +82,7 @@ func (c *Core) metaIdle() bool {
 
 // absenceGracePeriod is how long requests are suspended, in ns from the peer's announcement. Guests give up on a disk
 // after 30 s.
-const absencePatience = 20e9
+const absenceGracePeriod = 20e9
 
 // announceAbsence sends P_ABSENCE to the peers that understand it. heard reports whether the Primaries among
 // them have received it. The caller must wait for that, because a Primary could otherwise see the data stream
@@ -106,7 +108,7 @@ func (c *Core) onAbsence(n *Connection, _ *PeerDevice, _ *Event) error {
 	}
 	n.session.AbsenceAnnounced()
 	if !c.failsWithoutQuorum() { // If requests already fail for lack of quorum, the peer's return would change nothing.
-		c.peerAbsentUntil = c.now + absencePatience
+		c.peerAbsentUntil = c.now + absenceGracePeriod
 	}
 	return nil
 }

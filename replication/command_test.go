@@ -119,7 +119,7 @@ func answerIn(t *testing.T, kind CmdKind, role state.Role, conn state.Conn, repl
 	switch {
 	case r.answers[id] > 0:
 		return fmt.Sprint(int32(r.replies[id]))
-	case r.n().wish != nil:
+	case r.n().pendingChange != nil:
 		return "ask"
 	}
 	return "begin"

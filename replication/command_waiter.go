@@ -75,7 +75,7 @@ func (c *Core) orphansDone() bool {
 // requests do count, because a connected peer still answers while I/O is suspended.
 func (c *Core) logEmpty() bool {
 	for _, d := range c.vols {
-		if d.lineage.IsBeginning() {
+		if d.gens.IsBeginning() {
 			return false
 		}
 	}
@@ -108,7 +108,7 @@ func (d *Device) freeze(ready func() bool, do func(thaw func())) {
 // busy reports whether any request of ublk is still unanswered.
 func (c *Core) busy() bool {
 	for _, d := range c.vols {
-		if !d.door.empty() || !d.alWait.empty() {
+		if !d.admission.empty() || !d.alWait.empty() {
 			return true
 		}
 	}

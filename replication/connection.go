@@ -23,7 +23,7 @@ type Connection struct {
 	wantWhy           string
 	role              state.Role // The peer's role.
 	frozen            bool       // I/O waits until the peer is back or has been fenced.
-	told              state.Role // The role that we told the peer when we connected. The peer's handshake uses it.
+	announcedRole     state.Role // The role that we told the peer when we connected. The peer's handshake uses it.
 	version           uint32
 	features          uint32
 	release           release.Level // The level of the peer's release, or 0 if the peer is DRBD.
@@ -48,12 +48,12 @@ type Connection struct {
 	announcedReturn bool // The peer has said that it will be back as Primary in a moment.
 	metAsPrimary    bool // The peer was Primary in its last handshake, which has not led to a connection. No rule reads this.
 
-	parting farewell // How the last connection has ended.
+	lastDisconnect disconnectKind // How the last connection has ended.
 
 	ackWaiters int // How many requests wait for the peer. Those that are kept while I/O is suspended outlast a session.
 
 	oldest        oldest          // The oldest write for which the peer owes a barrier ack.
-	wish          *agreement      // Our request for a state change, which the peer has yet to answer.
+	pendingChange *agreement      // Our request for a state change, which the peer has yet to answer.
 	granted       bool            // The peer has agreed to our promotion, and already counts us as Primary.
 	leaving       []uint64        // The commands that wait for the end of the connection.
 	fencing       bool            // The fence-peer handler is running.

@@ -53,7 +53,7 @@ func (c *Core) onSyncUUID(n *Connection, p *PeerDevice, ev *Event) error {
 	if d.disk < state.Inconsistent {
 		return nil
 	}
-	if _, known := d.lineage.Heard(int(n.peer)); !known {
+	if _, known := d.gens.Heard(int(n.peer)); !known {
 		return errors.New("no P_UUIDS came before it")
 	}
 	p.startTarget(ev.Packet.UUID)
@@ -82,8 +82,8 @@ func (c *Core) onStateChgReply(n *Connection, _ *PeerDevice, ev *Event) error {
 // onStateChgReq handles the peer's request to change the state of a volume. Mirrors receive_req_state.
 func (c *Core) onStateChgReq(n *Connection, p *PeerDevice, ev *Event) error {
 	w := twopc.RequestOf84(ev.Packet.Mask, ev.Packet.Value)
-	if w.Want != twopc.WantPrimary || !n.mustAskOpeners() || n.resolve && n.wish != nil {
-		p.answerWish84(w)
+	if w.Want != twopc.WantPrimary || !n.mustAskOpeners() || n.resolve && n.pendingChange != nil {
+		p.answerChange84(w)
 		return nil
 	}
 	session := n.session
@@ -91,7 +91,7 @@ func (c *Core) onStateChgReq(n *Connection, p *PeerDevice, ev *Event) error {
 		switch {
 		case session.HasEnded(): // The request has ended with its connection.
 		case c.device(p.dev.vol) == p.dev:
-			p.answerWish84(w)
+			p.answerChange84(w)
 		default: // The volume was deleted in the meantime.
 			p.sendOn(wire.Control, wire.PStateChgReply).Packet.RetCode = int32(state.SSConcurrentStChg)
 		}
@@ -99,11 +99,11 @@ func (c *Core) onStateChgReq(n *Connection, p *PeerDevice, ev *Event) error {
 	return nil
 }
 
-// answerWish84 grants or refuses the peer's request for a volume, and sends the answer.
-func (p *PeerDevice) answerWish84(w twopc.Request) {
+// answerChange84 grants or refuses the peer's request for a volume, and sends the answer.
+func (p *PeerDevice) answerChange84(w twopc.Request) {
 	n := p.conn
 	rv := state.SSConcurrentStChg
-	if !n.resolve || n.wish == nil {
+	if !n.resolve || n.pendingChange == nil {
 		rv = p.grant(w)
 	}
 	if n.usable() {
@@ -117,7 +117,7 @@ func (c *Core) onConnStChgReq(n *Connection, _ *PeerDevice, ev *Event) error {
 	k := ev.Packet
 	rv := state.SSNotSupported
 	switch {
-	case n.resolve && n.wish != nil:
+	case n.resolve && n.pendingChange != nil:
 		rv = state.SSConcurrentStChg
 	case k.Mask&wire.StateConn != 0 && state.Conn(k.Value.Conn()) == state.Disconnecting:
 		rv = c.peerDisconnects(n, twopc.Request{Want: twopc.WantDisconnect, OutdatesSelf: k.Mask&wire.StateDisk != 0, OutdatesPeer: k.Mask&wire.StatePDsk != 0})

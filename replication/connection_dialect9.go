@@ -46,37 +46,37 @@ type link9 struct {
 	reportedLost       uint8     // The Primary that this kernel peer has reported as lost.
 	reportedLostDagtag uint64    // The last dagtag that the peer got from that Primary, or 0 if there is no report.
 
-	pledge      pledge // The change to which we have last voted yes in a transaction with the peer.
-	leaves      int    // How many orderly disconnects are under way, for which the Primary drops voters.
-	peerPledged bool   // The peer has agreed to leave with Outdated disks.
+	prepared             preparedChange // The change to which we have last voted yes in a transaction with the peer.
+	leaves               int            // How many orderly disconnects are under way, for which the Primary drops voters.
+	peerPersistsOutdated bool           // The peer has agreed to leave with Outdated disks.
 
 	mayBePrimary bool // We have agreed to the peer's promotion, and have not heard of its demotion.
 
-	partingDue int64 // Until when the peer's disconnect is deferred, or 0: see deferDisconnect.
+	disconnectDue int64 // Until when the peer's disconnect is deferred, or 0: see deferDisconnect.
 }
 
 // exchange9 holds what the two nodes have told each other about a volume over the current connection.
 type exchange9 struct {
-	said         *uuid9.Said    // The generations that the peer last announced, or nil.
-	told         uuid9.Said     // The generations that we last announced to the peer.
-	connectState wire.StateWord // The peer's P_STATE from the connect transaction, in 8.4's numbers, or 0 until it arrives.
+	peerUUIDs    *uuid9.Ancestry // The generations that the peer last announced, or nil.
+	sentUUIDs    uuid9.Ancestry  // The generations that we last announced to the peer.
+	connectState wire.StateWord  // The peer's P_STATE from the connect transaction, in 8.4's numbers, or 0 until it arrives.
 
 	written      bool // A Primary writes to the peer, according to our last trace.
 	resyncServed bool // A resync from us has ended, and some of its bits may still be set.
 
 	agreedSize unit.Sector // The size of the last committed resize, or 0 once the peer's status report has it.
 
-	reports reports
+	voteReports voteReports
 
 	peerExchange
 }
 
 // exchange returns what has been exchanged about the volume since the connection came up.
 func (p *PeerDevice) exchange() *exchange9 {
-	if p.talk == nil {
-		p.talk = &exchange9{}
+	if p.exchanged == nil {
+		p.exchanged = &exchange9{}
 	}
-	return p.talk
+	return p.exchanged
 }
 
 // word converts a state word into the connection's dialect. It sets the quorum bit, because every node has
@@ -143,12 +143,12 @@ func (n *Connection) handler9(code wire.Code) packetHandler {
 	switch {
 	case int(code) < len(handlers9) && n.speaksDRBD9():
 		return handlers9[code]
-	case code == wire.PStanding:
-		return (*Core).onStanding
+	case code == wire.PPeerReport:
+		return (*Core).onStatusReport
 	case code == wire.PVote:
 		return (*Core).onVote
-	case code == wire.PTally:
-		return (*Core).onTally
+	case code == wire.PALSeq:
+		return (*Core).onALSeq
 	case code == wire.PAbsence:
 		return (*Core).onAbsence
 	}
@@ -179,10 +179,10 @@ func (c *Core) onPacket9(n *Connection, ev *Event) bool {
 	if err != nil {
 		n.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("packet %v: %v", k.Code, err))
 	}
-	if k.Code != wire.PPeerAck && k.Code != wire.PDagtag || !n.sendsStandings() && k.Code == wire.PDagtag {
+	if k.Code != wire.PPeerAck && k.Code != wire.PDagtag || !n.sendsReports() && k.Code == wire.PDagtag {
 		c.markRulesDue()
 	}
-	if k.Code == wire.PState || k.Code == wire.PTwoPCCommit || !n.sendsStandings() {
+	if k.Code == wire.PState || k.Code == wire.PTwoPCCommit || !n.sendsReports() {
 		c.runClusterRules() // The next packet may be a write that depends on the outcome of the rules.
 	}
 	return true
@@ -211,7 +211,7 @@ func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	w = w.Disks84()
-	p.hearStanding()
+	p.hearStatusReport()
 	p.hearCacheFlag(w)
 	if !n.link.joined {
 		p.exchange().connectState = w

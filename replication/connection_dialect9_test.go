@@ -103,7 +103,7 @@ func TestNines(t *testing.T) {
 		w.run()
 	}
 	w.are("after a full sync", state.Established, state.UpToDate)
-	if a, b := w.a.c.vols[0].lineage.Toward(1), w.b.c.vols[0].lineage.Toward(0); a.Current != b.Current || a.Bitmap != 0 || b.Bitmap != 0 {
+	if a, b := w.a.c.vols[0].gens.Toward(1), w.b.c.vols[0].gens.Toward(0); a.Current != b.Current || a.Bitmap != 0 || b.Bitmap != 0 {
 		t.Errorf("generations %v and %v", a, b)
 	}
 }
@@ -222,7 +222,7 @@ func TestPrepareOfImpossibleInitiator(t *testing.T) {
 		k := wire.Packet{Code: wire.PTwoPCPrepare, Volume: wire.VolumeNone, TwoPC: &wire.TwoPC{TID: 7, Initiator: initiator, Target: wire.NoNode}}
 		w.a.c.Step(&Event{Kind: EvPacket, Now: w.a.now, Stream: wire.Data, Packet: &k})
 		w.a.c.Ready()
-		if is, busy := w.a.c.conns[0].state, w.a.c.nine.twoPC.Busy(); is != want || busy {
+		if is, busy := w.a.c.conns[0].state, w.a.c.drbd9.twoPC.Busy(); is != want || busy {
 			t.Errorf("initiator %d: the connection is %v, want %v; in a transaction: %v", initiator, is, want, busy)
 		}
 	}

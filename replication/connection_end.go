@@ -26,9 +26,9 @@ func (c *Core) disconnect(cmd *Command) {
 		c.reply(cmd.ID, state.SSInTransientState, "a disconnect is under way")
 		return
 	}
-	if !cmd.Force && n.isJoining() && !c.nine.free() {
+	if !cmd.Force && n.isJoining() && !c.drbd9.free() {
 		// The running transaction may yet complete the connection, which then has to end in order.
-		c.when(func() bool { return !n.isJoining() || c.nine.free() }, func() { c.disconnect(cmd) })
+		c.when(func() bool { return !n.isJoining() || c.drbd9.free() }, func() { c.disconnect(cmd) })
 		return
 	}
 	if cmd.Force || !n.usable() || n.isJoining() {
@@ -47,7 +47,7 @@ func (c *Core) disconnect(cmd *Command) {
 		w.OutdatesSelf = n.givesUpData()
 	case c.role != n.role:
 		w.OutdatesSelf, w.OutdatesPeer = n.role == state.Primary, c.role == state.Primary
-	case c.role == state.Secondary && n.storesPledges():
+	case c.role == state.Secondary && n.persistsOutdated():
 		w.OutdatesSelf, w.OutdatesPeer = n.disksAreOld()
 	}
 	if n.usesTransactions() && n.net.Fencing != FPDontCare && n.role == state.Primary && c.role != state.Primary {
@@ -74,7 +74,7 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 			if rv.OK() {
 				n.session.AgreeToEnd()
 			}
-			n.link.peerPledged = n.link.peerPledged || rv.OK() && w.OutdatesPeer
+			n.link.peerPersistsOutdated = n.link.peerPersistsOutdated || rv.OK() && w.OutdatesPeer
 			if (w.OutdatesPeer || w.OutdatesSelf) && rv.OK() {
 				c.request("disconnect", func(s *resource.State) {
 					n.eachPeerDevice(func(p *PeerDevice) {
@@ -92,7 +92,7 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 			c.disconnect(cmd) // The peer has been demoted in the meantime.
 		case rv == state.SSPrimaryNOP && !w.OutdatesPeer && !w.OutdatesSelf:
 			c.askDisconnect(n, cmd, twopc.Request{Want: twopc.WantDisconnect, OutdatesSelf: true})
-		case w.OutdatesPeer && c.role == state.Secondary && n.storesPledges() && !peerIsOld:
+		case w.OutdatesPeer && c.role == state.Secondary && n.persistsOutdated() && !peerIsOld:
 			w.OutdatesPeer = false // The peer's disk has become good since we asked.
 			c.askDisconnect(n, cmd, w)
 		case n.indispensable():
@@ -141,18 +141,18 @@ func (c *Core) onConnDown(ev *Event) {
 	n.in.reset()
 	n.eachPeerDevice(func(p *PeerDevice) {
 		p.traffic, p.send, p.recv = transfer.Traffic{}, bitmapSender{}, bitmapReceiver{}
-		p.asked, p.news, p.resizing = asked{}, sizeNews{}, false
+		p.asked, p.deferred, p.resizing = asked{}, deferredResize{}, false
 		p.dev.peerResized(p)
 	})
 	c.connectionLost(n)
 	if n.usesDagtags() {
 		n.noteLostWriter9()
 	}
-	if n.wish != nil {
+	if n.pendingChange != nil {
 		n.answered(state.SSUnknownError)
 	}
 	for _, d := range c.vols {
-		d.lineage.Forget(int(n.peer))
+		d.gens.Forget(int(n.peer))
 		if d.attached() {
 			d.store.WriteBitmap(nil)
 			n.storeStateAfterLoss(d)
@@ -191,7 +191,7 @@ func (c *Core) pauseAsReplacedPrimary() {
 // yet. The reason is that the peer may have dropped us because our disk hangs. We would otherwise follow the peer
 // again at once, and its requests would wait for the same disk once more.
 func (n *Connection) storeStateAfterLoss(d *Device) {
-	owes := d.place.writers.Has(int(n.peer)) || !d.stateIsOnDisk()
+	owes := d.cluster.writers.Has(int(n.peer)) || !d.stateIsOnDisk()
 	if !owes || n.c.inUse() || !n.c.isCluster() {
 		d.store.Sync(nil)
 		return
@@ -305,7 +305,7 @@ func (n *Connection) fail(to state.Conn, cause state.Cause, why string) {
 }
 
 // connectAnew drops a connection on which nothing has failed, because only another handshake can settle something.
-func (n *Connection) connectAnew(why string) { n.fail(state.NetworkFailure, state.CauseAnew, why) }
+func (n *Connection) connectAnew(why string) { n.fail(state.NetworkFailure, state.CauseReconnect, why) }
 
 // giveUp ends the connection and leaves it StandAlone. Packets that are already queued are still sent.
 // Mirrors conn_request_state(NS(conn, C_DISCONNECTING)).
@@ -331,7 +331,7 @@ func (n *Connection) giveUp(cause state.Cause, why string) {
 // write could overwrite one that the peer sends next. The attempt also waits for a before-resync handler, for the holds
 // of holdReconnect, for the pause of a replaced Primary, and for the backoff of a peer whose disk keeps hanging.
 func (n *Connection) reconnect() {
-	isHeld := n.held > 0 || n.c.reconnectHolds[n.peer] > 0 || n.c.connectPauses > 0 || n.hangs.restsUntil != 0
+	isHeld := n.held > 0 || n.c.reconnectHolds[n.peer] > 0 || n.c.connectPauses > 0 || n.hangs.backoffUntil != 0
 	if n.state != state.Unconnected || isHeld || n.orphans > 0 || n.want != state.Connecting {
 		return
 	}

@@ -20,7 +20,7 @@ func (c *Core) onConnUp(ev *Event) {
 	if n == nil || n.state != state.Connecting || n.want != state.Connecting {
 		return // We have already told the shell to drop the connection.
 	}
-	n.version, n.features, n.release, n.resolve, n.told = ev.Version, ev.Features, ev.Release, ev.Resolve, c.role
+	n.version, n.features, n.release, n.resolve, n.announcedRole = ev.Version, ev.Features, ev.Release, ev.Resolve, c.role
 	n.session = session.Begin(c.now)
 	n.in.reset()
 	n.eachPeerDevice(func(p *PeerDevice) { p.connected() })
@@ -46,18 +46,18 @@ func (c *Core) onConnUp(ev *Event) {
 // connected resets the state of the peer device that lasts as long as one connection.
 func (p *PeerDevice) connected() {
 	p.onConnection = onConnection{}
-	p.dev.lineage.Forget(int(p.conn.peer))
+	p.dev.gens.Forget(int(p.conn.peer))
 	p.dev.before = nil // The peer is about to hear our generation, so a promotion can no longer be undone.
 }
 
 // hear records the generations that the peer has announced.
 func (p *PeerDevice) hear(said uuid.Announced) {
 	d, n, c := p.dev, p.conn, p.dev.c
-	d.lineage.Hear(int(n.peer), said)
+	d.gens.Hear(int(n.peer), said)
 	p.answered = true
 	fresh := !p.established() || !p.disk.HasData() // The peer is connecting, or is attaching a disk.
 	if fresh && d.disk < state.Negotiating && c.inUse() && !d.peerHasExposedData(&said) {
-		n.giveUp(state.CausePeerLacksData, fmt.Sprintf("Can only connect to data with current UUID=%016X", d.lineage.Exposed()))
+		n.giveUp(state.CausePeerLacksData, fmt.Sprintf("Can only connect to data with current UUID=%016X", d.gens.Exposed()))
 		return
 	}
 	link := uuid.Link{Version: n.version, Features: n.features, ResolveConflicts: n.resolve}
@@ -68,7 +68,7 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 		return
 	}
 	if said.Flags&uuid.FlagInconsistent == 0 {
-		d.lineage.Expose(said.Current)
+		d.gens.Expose(said.Current)
 	}
 }
 
@@ -77,11 +77,11 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 // generation when it hears that our disk is gone, and we may have missed the announcement. If a kernel's new generation
 // has writes, we cannot tell it from one that the kernel began for writes of its own.
 func (d *Device) peerHasExposedData(said *uuid.Announced) bool {
-	if d.lineage.HasWrittenAloneIn(d.lineage.Exposed()) {
+	if d.gens.HasWrittenAloneIn(d.gens.Exposed()) {
 		return said.Flags&uuid.FlagInconsistent != 0 // The peer lacks a write, whatever generation it has.
 	}
-	return d.lineage.Exposed() == 0 || said.Flags&uuid.FlagInconsistent != 0 || d.lineage.MayExpose(said.Current) ||
-		uuid.Same(said.Bitmap, d.lineage.Exposed()) && (said.DirtyBits == 0 || lostdisk.IsPeers(said.Current, d.lineage.Exposed()))
+	return d.gens.Exposed() == 0 || said.Flags&uuid.FlagInconsistent != 0 || d.gens.MayExpose(said.Current) ||
+		uuid.Same(said.Bitmap, d.gens.Exposed()) && (said.DirtyBits == 0 || lostdisk.IsPeers(said.Current, d.gens.Exposed()))
 }
 
 // skipInitialSync adopts the peer's generation without a resync, because both disks are new and the
@@ -94,7 +94,7 @@ func (c *Core) skipInitialSync(p *PeerDevice) {
 		}
 	}
 	d.store.WriteBitmap(nil)
-	d.lineage.AcceptSkipSync(int(p.conn.peer), c.role == state.Primary)
+	d.gens.AcceptSkipSync(int(p.conn.peer), c.role == state.Primary)
 	d.store.GenerationsChanged()
 	c.request("skipped initial sync", func(s *resource.State) {
 		d.of(s).Move(state.UpToDate)
@@ -115,9 +115,9 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 		in.Policies = uuid.Policies{RRConflict: in.Policies.RRConflict}
 	}
 	if n.session.PeerDiscards() {
-		said, _ := d.lineage.Heard(int(n.peer))
+		said, _ := d.gens.Heard(int(n.peer))
 		said.Flags |= uuid.FlagDiscardMyData
-		d.lineage.Hear(int(n.peer), said)
+		d.gens.Hear(int(n.peer), said)
 	}
 	was := p.gen()
 	if !p.established() && !sameGen(was, p.sent.Gen) {
@@ -138,16 +138,16 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 	if out.OverChanges && out.Solved == uuid.SolvedNot && (out.Action == uuid.BecomeSource || out.Action == uuid.BecomeTarget) {
 		// DRBD would go on, and lose what the target wrote alone after it had missed the end of a resync.
 		// Both of our nodes see this case, and treat it as a split brain.
-		partAsSplitBrain(&out)
+		disconnectAsSplitBrain(&out)
 	}
 	if out.Action != uuid.Disconnect && !p.peerConcludes(&in, out.Result) {
 		if !c.resuming || !out.Verdict.Result.IsSplitBrain() {
 			n.fail(state.ProtocolError, state.CauseProtocolError, "the peer does not know our role")
 			return out, false
 		}
-		partAsSplitBrain(&out)
+		disconnectAsSplitBrain(&out)
 	}
-	c.cfg.Seen.rule(out.Verdict.Rule)
+	c.cfg.Coverage.rule(out.Verdict.Rule)
 	c.helpers(out.Helpers, d, n)
 	switch out.Action {
 	case uuid.Disconnect:
@@ -197,8 +197,8 @@ func causeOf(r uuid.Reason) state.Cause {
 	return state.CauseNone
 }
 
-// partAsSplitBrain changes the outcome of a handshake into a disconnect for split brain.
-func partAsSplitBrain(out *uuid.Outcome) {
+// disconnectAsSplitBrain changes the outcome of a handshake into a disconnect for split brain.
+func disconnectAsSplitBrain(out *uuid.Outcome) {
 	out.Action, out.Reason = uuid.Disconnect, uuid.ReasonSplitBrain
 	out.Helpers |= uuid.HelperSplitBrain
 }
@@ -206,7 +206,7 @@ func partAsSplitBrain(out *uuid.Outcome) {
 // peerConcludes reports whether the peer's handshake comes to the same result as ours. The peer uses the role
 // that we told it, and our role may have changed since.
 func (p *PeerDevice) peerConcludes(in *uuid.Input, result uuid.Result) bool {
-	told := p.conn.told
+	told := p.conn.announcedRole
 	if p.established() || p.late {
 		told = p.shownRole()
 	}

@@ -27,7 +27,7 @@ func (n *Connection) connect9() {
 func (n *Connection) beginConnectTransaction() {
 	c, session := n.c, n.session
 	gone := func() bool { return session.HasEnded() || n.link.joined }
-	c.when(func() bool { return gone() || c.nine.free() }, func() {
+	c.when(func() bool { return gone() || c.drbd9.free() }, func() {
 		if gone() {
 			return
 		}
@@ -41,9 +41,9 @@ func (n *Connection) beginConnectTransaction() {
 
 // introduce9 sends the peer everything that it needs to compare our volumes with its own.
 func (n *Connection) introduce9() {
-	n.told = n.c.role
+	n.announcedRole = n.c.role
 	if n.c.resuming && n.c.isCluster() {
-		n.told = state.Primary // A node that is resuming as Primary counts as Primary in the transaction.
+		n.announcedRole = state.Primary // A node that is resuming as Primary counts as Primary in the transaction.
 	}
 	n.eachPeerDevice(func(p *PeerDevice) {
 		if !p.dev.leftPeers {
@@ -75,12 +75,12 @@ func (n *Connection) eachCommonVolume(f func(*PeerDevice)) {
 
 // voteOnConnect casts our vote on a connection, once the peer has sent the state of every volume.
 func (c *Core) voteOnConnect(n *Connection) {
-	if !c.nine.twoPC.Awaits(int(n.peer)) || n.link.failing {
+	if !c.drbd9.twoPC.Awaits(int(n.peer)) || n.link.failing {
 		return // Our vote on this connection is not due, for example because another transaction is running.
 	}
 	all, conflict := true, objection{}
 	n.eachCommonVolume(func(p *PeerDevice) { all = all && p.exchange().connectState != 0 })
-	if !all || n.anyPeerDevice((*PeerDevice).excuseIsStored) {
+	if !all || n.anyPeerDevice((*PeerDevice).exclusionIsStored) {
 		return
 	}
 	if n.anyPeerDevice((*PeerDevice).yieldsToCrashedPrimary) {
@@ -95,11 +95,11 @@ func (c *Core) voteOnConnect(n *Connection) {
 		p.finishInterruptedGeneration()
 		conflict = cmp.Or(conflict, p.objection())
 	})
-	if conflict.stands() && c.isCluster() && n.anyPeerDevice((*PeerDevice).hasLeftToldGeneration) {
+	if conflict.stands() && c.isCluster() && n.anyPeerDevice((*PeerDevice).hasLeftAnnouncedGeneration) {
 		n.connectAnew("our generation has changed during the handshake: connecting anew")
 		return
 	}
-	if conflict.stands() && c.isCluster() && n.anyPeerDevice((*PeerDevice).learnThatDiskIsCurrent) {
+	if conflict.stands() && c.isCluster() && n.anyPeerDevice((*PeerDevice).confirmDiskIsCurrent) {
 		n.connectAnew("our disk has turned out to be UpToDate: connecting anew")
 		return
 	}
@@ -107,7 +107,7 @@ func (c *Core) voteOnConnect(n *Connection) {
 		return
 	}
 	if c.isReplaced() { // The peer may need to connect to the new Primary, and cannot while it is connected to us.
-		n.failAfterPeer(state.CauseAnew, "another node has been promoted since: connecting anew once this one is Secondary")
+		n.failAfterPeer(state.CauseReconnect, "another node has been promoted since: connecting anew once this one is Secondary")
 		return
 	}
 	if conflict.cause == state.CausePrimaryIsTarget && uuid.Policy(n.net.RRConflict) == uuid.ASBRetryConnect {
@@ -115,29 +115,29 @@ func (c *Core) voteOnConnect(n *Connection) {
 		n.fail(state.NetworkFailure, conflict.cause, conflict.why+": connecting anew")
 		return
 	}
-	temporary := misfit{objection: conflict, mayGrow: true}
-	if n.anyPeerDevice(func(p *PeerDevice) bool { return p.exchange().misfit == temporary }) {
-		n.endForMisfit(temporary)
+	temporary := sizeMismatch{objection: conflict, mayGrow: true}
+	if n.anyPeerDevice(func(p *PeerDevice) bool { return p.exchange().sizeMismatch == temporary }) {
+		n.endForSizeMismatch(temporary)
 		return
 	}
 	vote := twopc.Yes
 	n.link.refused = conflict
 	if conflict.stands() {
 		vote = twopc.No
-	} else if id := c.nine.twoPC.Tally().ID; id.Initiator == int(n.peer) {
-		n.link.pledge = pledge{id: id, connects: true}
+	} else if id := c.drbd9.twoPC.Votes().ID; id.Initiator == int(n.peer) {
+		n.link.prepared = preparedChange{id: id, connects: true}
 	}
 	c.transactions().Decide(vote)
 	c.runTransactionOutput()
 }
 
-// hasLeftToldGeneration reports whether our disk has another generation than the peer was told, for example because a
+// hasLeftAnnouncedGeneration reports whether our disk has another generation than the peer was told, for example because a
 // resync from a third node has ended, or because the disk has just been attached. A conflict that was found with
 // the old one may not exist any more.
-func (p *PeerDevice) hasLeftToldGeneration() bool {
+func (p *PeerDevice) hasLeftAnnouncedGeneration() bool {
 	w := p.exchange()
-	wasCompared := w.told.Current != 0 || w.said != nil && p.conn.sendsStandings()
-	return wasCompared && p.dev.attached() && !uuid.Same(w.told.Current, p.dev.lineage.Current())
+	wasCompared := w.sentUUIDs.Current != 0 || w.peerUUIDs != nil && p.conn.sendsReports()
+	return wasCompared && p.dev.attached() && !uuid.Same(w.sentUUIDs.Current, p.dev.gens.Current())
 }
 
 // waitsAsPrimary reports whether requests wait for quorum, for data, or for a new daemon to become Primary again. The
@@ -150,7 +150,7 @@ func (c *Core) waitsAsPrimary() bool { return c.susp&(SuspQuorum|SuspNoData) != 
 func (n *Connection) waitsForDemotion(conflict objection) bool {
 	c, meetsRival, meetsNewerData := n.c, false, false
 	n.eachCommonVolume(func(p *PeerDevice) {
-		rival := state.Role(p.exchange().connectState.Role()) == state.Primary || p.peerStanding().Writers&^c.self() != 0
+		rival := state.Role(p.exchange().connectState.Role()) == state.Primary || p.peerReport().Writers&^c.self() != 0
 		meetsRival = meetsRival || rival && !n.allowsTwoPrimaries()
 		meetsNewerData = meetsNewerData || p.isPastExposed()
 	})
@@ -161,12 +161,12 @@ func (n *Connection) waitsForDemotion(conflict objection) bool {
 	hasOutrunPeer := conflict.cause == state.CauseInconsistentSource
 	// Without a conflict the peer may only be finishing the writes of a lost Primary, and the transaction decides.
 	isRetried := uuid.Policy(n.net.RRConflict) == uuid.ASBRetryConnect || c.rivalGivesWay() && (conflict.stands() || c.cfg.Options.ForceSecondary)
-	cause, why := cmp.Or(conflict.cause, state.CauseAnew), cmp.Or(conflict.why, "others have gone on without this Primary")+": connecting anew"
+	cause, why := cmp.Or(conflict.cause, state.CauseReconnect), cmp.Or(conflict.why, "others have gone on without this Primary")+": connecting anew"
 	switch {
 	case !c.inUse() && hasOutrunPeer && c.rivalGivesWay():
 		n.failAfterPeer(cause, why) // A refusal could reach that Primary before the states that make it give way.
 		return true
-	case !c.inUse() && n.told == state.Primary && outrun:
+	case !c.inUse() && n.announcedRole == state.Primary && outrun:
 		// We are Secondary by now, but the peer still treats us as the Primary that we announced.
 	case !c.inUse() || !outrun:
 		return false
@@ -193,7 +193,7 @@ func (n *Connection) failAfterPeer(cause state.Cause, why string) {
 // here.
 func (c *Core) voteOnPendingConnects() {
 	for _, n := range c.connections() {
-		if n != nil && n.usable() && c.nine.twoPC.Busy() {
+		if n != nil && n.usable() && c.drbd9.twoPC.Busy() {
 			c.voteOnConnect(n)
 		}
 	}
@@ -211,7 +211,7 @@ func (o objection) stands() bool { return o.cause != state.CauseNone }
 func (p *PeerDevice) objection() objection {
 	c, w := p.dev.c, p.exchange().connectState
 	role := state.Role(w.Role())
-	if m := p.exchange().misfit; m.stands() {
+	if m := p.exchange().sizeMismatch; m.stands() {
 		return m.objection
 	}
 	if p.dev.isLeftBehind() && (role == state.Primary || p.hasOtherPrimary()) {
@@ -225,9 +225,9 @@ func (p *PeerDevice) objection() objection {
 		return objection{state.CauseProtocolError, err.Error()}
 	}
 	if c.isCluster() && real >= state.Inconsistent && p.dev.disk != state.UpToDate && p.isPastExposed() {
-		return objection{state.CausePeerLacksData, fmt.Sprintf("Can only connect to data with current UUID=%016X", p.dev.lineage.Exposed())}
+		return objection{state.CausePeerLacksData, fmt.Sprintf("Can only connect to data with current UUID=%016X", p.dev.gens.Exposed())}
 	}
-	if p.exchange().said == nil || real < state.Negotiating || p.dev.disk < state.Negotiating {
+	if p.exchange().peerUUIDs == nil || real < state.Negotiating || p.dev.disk < state.Negotiating {
 		return objection{}
 	}
 	out := p.handshakeOutcome(real, role)
@@ -251,7 +251,7 @@ func (n *Connection) refuse9() {
 // the transaction take effect now.
 func (n *Connection) joined() {
 	c := n.c
-	n.link.joined, n.link.met, n.parting = true, true, partedByFault
+	n.link.joined, n.link.met, n.lastDisconnect = true, true, endedByFault
 	n.metAsPrimary = false
 	n.eachPeerDevice(func(p *PeerDevice) {
 		if !n.usable() || p.established() || p.dev.leftPeers {
@@ -261,12 +261,12 @@ func (n *Connection) joined() {
 			p.late = true // The peer does not have this volume yet.
 			return
 		}
-		if m := p.exchange().misfit; m.stands() { // The peer told its sizes anew after our vote.
-			n.endForMisfit(m)
+		if m := p.exchange().sizeMismatch; m.stands() { // The peer told its sizes anew after our vote.
+			n.endForSizeMismatch(m)
 			return
 		}
-		if said := p.exchange().said; n.comparesDirtyBits() && !(c.isCluster() && n.sendsStandings()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&
-			p.sent.DirtyBits == 0 && p.exchange().told.Flags&uuid9.BitsUntold == 0 && p.weight() > 0 && !p.syncsGrowthInPlace() {
+		if said := p.exchange().peerUUIDs; n.comparesDirtyBits() && !(c.isCluster() && n.sendsReports()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&
+			p.sent.DirtyBits == 0 && p.exchange().sentUUIDs.Flags&uuid9.BitsUnreported == 0 && p.weight() > 0 && !p.syncsGrowthInPlace() {
 			n.connectAnew("blocks were written since the peer heard that none differ: connecting anew")
 			return
 		}
@@ -286,25 +286,25 @@ func (p *PeerDevice) compare(in *uuid.Input) uuid.Outcome {
 	if p.conn.comparesAllGenerations() {
 		return p.compare9(in)
 	}
-	return p.dev.lineage.Handshake(int(p.conn.peer), in)
+	return p.dev.gens.Handshake(int(p.conn.peer), in)
 }
 
 // compare9 runs the sync handshake of a volume by the rules of DRBD 9.
 func (p *PeerDevice) compare9(in *uuid.Input) uuid.Outcome {
 	n := p.conn
-	if p.exchange().said == nil {
+	if p.exchange().peerUUIDs == nil {
 		return uuid.Outcome{}
 	}
 	l := p.link9()
-	said, _ := p.dev.lineage.Heard(l.Peer)
+	said, _ := p.dev.gens.Heard(l.Peer)
 	in.Peer.Announced = said
 	if !p.established() {
-		l.Missed(&p.exchange().told, p.exchange().said)
+		l.Missed(&p.exchange().sentUUIDs, p.exchange().peerUUIDs)
 	}
 	if !n.c.isCluster() && in.Attaching && in.Self.Disk > state.Inconsistent && p.established() {
 		in.Self.Disk = state.Consistent // The peer counts our disk as Consistent, and we must conclude the same.
 	}
-	out, v := uuid9.Handshake(l, &p.exchange().told, p.exchange().said, in)
+	out, v := uuid9.Handshake(l, &p.exchange().sentUUIDs, p.exchange().peerUUIDs, in)
 	out.OverChanges = n.isUrbdPair() && v.Rule != "lost-disk" && uuid9.OverChanges(&out, in)
 	if n.c.isCluster() && out.Reason == uuid.ReasonInconsistentSource {
 		out.Action = uuid.BecomeSource // The source begins once it has got its missing data from a third node.
@@ -326,9 +326,9 @@ func (p *PeerDevice) link9() *uuid9.Link {
 // data. The peer does the same on its side.
 func (p *PeerDevice) dropBitsIfEqual() {
 	d := p.dev
-	said := p.exchange().said
+	said := p.exchange().peerUUIDs
 	if p.repl != state.Established || said == nil || p.claimsGrowth || min(d.disk, p.disk) < state.Outdated || p.disk == state.DUnknown ||
-		p.gen().Bitmap == 0 && (p.weight() == 0 || p.bothMarked()) || !p.conn.usable() || !uuid.Same(d.lineage.Current(), said.Current) {
+		p.gen().Bitmap == 0 && (p.weight() == 0 || p.bothMarked()) || !p.conn.usable() || !uuid.Same(d.gens.Current(), said.Current) {
 		return
 	}
 	p.forgetBits()

@@ -14,7 +14,7 @@ func (c *Core) onPing(n *Connection, _ *PeerDevice, _ *Event) error {
 	n.session.Pinged()
 	n.send(wire.Control).Packet.Code = wire.PPingAck
 	if c.cfg.OnlyVotes {
-		c.followRollCall(n)
+		c.pingSilentPrimaries(n)
 	}
 	return nil
 }
@@ -23,9 +23,9 @@ func (c *Core) onPing(n *Connection, _ *PeerDevice, _ *Event) error {
 // have been silent. Such a node does not monitor a Primary by itself, because it needs to drop the Primary only when a
 // server has. That server pings all its peers one ping-timeout earlier (reviewDeadline), so the Primary's answer is
 // overdue here by the time of the server's transaction.
-func (c *Core) followRollCall(caller *Connection) {
+func (c *Core) pingSilentPrimaries(caller *Connection) {
 	for _, n := range c.connections() {
-		if n != nil && n != caller && n.role == state.Primary && n.usable() && n.isVigilant() && n.session.IsSuspect(c.now) {
+		if n != nil && n != caller && n.role == state.Primary && n.usable() && n.detectsFailureEarly() && n.session.IsSuspect(c.now) {
 			n.ping()
 		}
 	}
@@ -63,7 +63,7 @@ func (n *Connection) ping() {
 
 // checkAlive is ping for a peer that a transaction or a promotion waits for.
 func (n *Connection) checkAlive() {
-	n.session.Doubt()
+	n.session.ShortenDeadline()
 	n.ping()
 }
 
@@ -113,13 +113,13 @@ func (n *Connection) pingInterval() int64 { return int64(n.net.PingInt) * 1e9 }
 
 func (n *Connection) pingTimeout() int64 { return int64(n.net.PingTimeo) * 1e8 }
 
-func (n *Connection) pace() session.Pace {
-	return session.Pace{Interval: n.pingInterval(), Timeout: n.pingTimeout(), Resolves: n.resolve}
+func (n *Connection) pace() session.PingOptions {
+	return session.PingOptions{Interval: n.pingInterval(), Timeout: n.pingTimeout(), Resolves: n.resolve}
 }
 
 // pingDeadline returns when a silent peer is dropped that is sent a ping now.
 func (n *Connection) pingDeadline() int64 {
-	return n.session.Deadline(n.c.now, n.pace(), n.isVigilant())
+	return n.session.Deadline(n.c.now, n.pace(), n.detectsFailureEarly())
 }
 
 // pingTimers sends a ping when one is due, and breaks the connection if its answer is late. It returns the next deadline,
@@ -127,14 +127,14 @@ func (n *Connection) pingDeadline() int64 {
 func (n *Connection) pingTimers() int64 {
 	c, s := n.c, n.session
 	if !n.usable() {
-		return n.restTimer()
+		return n.backoffTimer()
 	}
-	pace, isVigilant := n.pace(), n.isVigilant()
-	if isVigilant && !s.IsPinging(c.now) {
+	pace, detectsFailureEarly := n.pace(), n.detectsFailureEarly()
+	if detectsFailureEarly && !s.IsPinging(c.now) {
 		c.wake(n.suspicionTimer())
 	}
-	if end := s.AnswerDue(pace, isVigilant); end != 0 {
-		if isVigilant {
+	if end := s.AnswerDue(pace, detectsFailureEarly); end != 0 {
+		if detectsFailureEarly {
 			end = n.reviewDeadline(end, pace)
 		}
 		if c.now < end {
@@ -167,7 +167,7 @@ func (n *Connection) ackTimer() int64 {
 // detectsFailureEarly reports whether a silent peer is pinged and dropped sooner than DRBD would do it. That is not
 // done without quorum or with a fencing policy, because losing a connection is costly there. Nor is it done if an
 // administrator has chosen the timeouts.
-func (n *Connection) isVigilant() bool {
+func (n *Connection) detectsFailureEarly() bool {
 	net := &n.net
 	return n.c.countsVotes() && n.answersPingsPromptly() && net.hasDefaultTimeouts() && net.Fencing == FPDontCare && !n.session.ExpectsAbsence()
 }
@@ -189,14 +189,14 @@ func (n *Connection) suspicionTimer() int64 {
 // reviewDeadline returns when a silent peer is checked again under early failure detection. A result that is not in the
 // future means that the peer is to be dropped. That happens at the early deadline end only if the responsive peers make
 // a quorum. An outage may have hit those too, so they are pinged shortly before.
-func (n *Connection) reviewDeadline(end int64, pace session.Pace) int64 {
-	c, s, rollCall := n.c, n.session, end-pace.Timeout
-	if c.now < rollCall {
-		return rollCall
+func (n *Connection) reviewDeadline(end int64, pace session.PingOptions) int64 {
+	c, s, probeAt := n.c, n.session, end-pace.Timeout
+	if c.now < probeAt {
+		return probeAt
 	}
 	silent := n.node()
 	for _, o := range c.connections() {
-		if o != nil && o != n && o.usable() && !o.session.HasHeardSince(rollCall) {
+		if o != nil && o != n && o.usable() && !o.session.HasHeardSince(probeAt) {
 			silent |= o.node()
 			o.ping()
 			c.wake(o.pingDeadline() - pace.Timeout)
@@ -209,7 +209,7 @@ func (n *Connection) reviewDeadline(end int64, pace session.Pace) int64 {
 		s.Spare()
 		return max(end, s.PingDue(pace)+pace.Timeout)
 	case s.IsSpared(): // The others are back, and this peer may follow in a moment.
-		s.Reprieve(c.now)
+		s.RestartTimeout(c.now)
 		return s.AnswerDue(pace, true) - pace.Timeout
 	}
 	return end

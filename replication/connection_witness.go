@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/record"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
@@ -36,7 +36,7 @@ func (n *Connection) screenWitness(k *wire.Packet) (passes bool) {
 	switch k.Code {
 	case wire.PPing, wire.PPingAck, wire.PDisconnect, wire.PAbsence:
 		return true
-	case wire.PStanding, wire.PVote, wire.PTwoPCPrepare, wire.PTwoPCPrepRsz, wire.PTwoPCCommit, wire.PTwoPCAbort,
+	case wire.PPeerReport, wire.PVote, wire.PTwoPCPrepare, wire.PTwoPCPrepRsz, wire.PTwoPCCommit, wire.PTwoPCAbort,
 		wire.PTwoPCYes, wire.PTwoPCNo, wire.PTwoPCRetry:
 		return true // Their handlers decode them, and then call the functions below.
 	case wire.PProtocol:
@@ -48,10 +48,10 @@ func (n *Connection) screenWitness(k *wire.Packet) (passes bool) {
 	case wire.PState:
 		w := k.State
 		if state.Role(w.Role()) != state.Primary && w.Disk() == uint8(state.Diskless) && state.Repl(w.Conn()) <= state.Established {
-			k.State &^= wire.StateCacheInDoubt | wire.StateLeftBehind
+			k.State &^= wire.StateCacheUnverified | wire.StateLeftBehind
 			return true
 		}
-	case wire.PTally, wire.PUUIDs110, wire.PCurrentUUID, wire.PSyncParam89, wire.PProtocolUpdate, wire.PDagtag, wire.PPeerDagtag,
+	case wire.PALSeq, wire.PUUIDs110, wire.PCurrentUUID, wire.PSyncParam89, wire.PProtocolUpdate, wire.PDagtag, wire.PPeerDagtag,
 		wire.PPeersInSync, wire.PFlushForward, wire.PFlushRequestsAck, wire.PUnplugRemote:
 		return false // A tie-breaker may send these. They could change our disk or our options, and no vote needs them.
 	}
@@ -60,8 +60,8 @@ func (n *Connection) screenWitness(k *wire.Packet) (passes bool) {
 }
 
 // reportOfWitness returns the part of a status report that we accept from a witness.
-func standingOfWitness(s *standing.Standing) standing.Standing {
-	return standing.Standing{Disk: state.Diskless, Flags: s.Flags & (standing.Firm | standing.Settled), Resync: standing.KnowsFlags,
+func reportOfWitness(s *peerreport.Report) peerreport.Report {
+	return peerreport.Report{Disk: state.Diskless, Flags: s.Flags & (peerreport.Durable | peerreport.Settled), Resync: peerreport.KnowsFlags,
 		Writers: s.Writers, Serial: s.Serial, Echo: s.Echo, Superseded: s.Superseded}
 }
 
@@ -126,7 +126,7 @@ const lastTermOfWitness record.Term = 1 << 63
 
 // takeWitnessVoteReport checks and stores the latest vote report of a witness. The witness gets no term, so it neither
 // leads nor proposes records.
-func (p *PeerDevice) takeWitnessReport(r record.Report) error {
+func (p *PeerDevice) takeWitnessVoteReport(r record.Report) error {
 	if r.Serves || r.Stays || r.Joins || r.IsSecond || r.Ask != 0 {
 		return errors.New("a witness is never Primary")
 	}
@@ -135,22 +135,22 @@ func (p *PeerDevice) takeWitnessReport(r record.Report) error {
 	}
 	r.Claims, r.StartsOver, r.Ticks = 0, false, 0
 	r.Mesh &= p.dev.configuredNodes() // With a node that only a peer knows, disksDecide would be false (rule CurrentVoters).
-	p.exchange().reports.held = &r
-	p.hearHeldReport()
+	p.exchange().voteReports.held = &r
+	p.hearHeldVoteReport()
 	return nil
 }
 
 // hearHeldVoteReport passes the witness's vote report to the record's rules. It holds the report back if that has
 // something new which the connected servers would have to know themselves. To the rules such a report is merely late,
 // and the witness is absent until then. An honest witness is ahead only while a server's own report is in flight.
-func (p *PeerDevice) hearHeldReport() {
-	d, r := p.dev, &p.exchange().reports
+func (p *PeerDevice) hearHeldVoteReport() {
+	d, r := p.dev, &p.exchange().voteReports
 	switch {
 	case r.held == nil || !p.conn.usable():
 	case d.record.rules.IsNews(r.held) && d.serversAreTogether():
 		d.record.rules.Lose(int(p.conn.peer))
 	default:
-		p.hearReport(r.held)
+		p.hearVoteReport(r.held)
 		r.held = nil
 	}
 }
@@ -166,12 +166,12 @@ func (d *Device) serversAreTogether() bool {
 // witnessLeaseDelay is how long the servers get to grant a lease before the witness is asked too, in ns. A lease is
 // renewed 400 ms before its end, so a witness with a round trip of 300 ms still keeps reads from waiting for a dead
 // server.
-const leasePatience = 100e6
+const witnessLeaseDelay = 100e6
 
 // witnessLeaseDue returns when the witness is asked for the lease that we wait for, or 0.
 func (d *Device) witnessLeaseDue() int64 {
 	if since := d.record.rules.AwaitsLeaseSince(); since != 0 && d.c.witnesses() != 0 {
-		return since + leasePatience
+		return since + witnessLeaseDelay
 	}
 	return 0
 }

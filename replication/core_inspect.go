@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/replication/internal/cluster"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -26,7 +26,7 @@ func (c *Core) CheckIdle() error {
 	if n := len(c.reqs.reqs) - len(c.reqs.free); n != 0 {
 		bad("%d requests not freed", n)
 	}
-	if n := len(c.looks.all); n != 0 {
+	if n := len(c.comparisons.all); n != 0 {
 		bad("%d comparisons", n)
 	}
 	if n := len(c.preqs.reqs) - len(c.preqs.free); n != 0 {
@@ -36,8 +36,8 @@ func (c *Core) CheckIdle() error {
 		if n := d.active.Len(); n != 0 {
 			bad("volume %d: %d busy ranges", d.vol, n)
 		}
-		if d.local != 0 || d.ublkRequests != 0 || d.lineage.HoldsWrites() {
-			bad("volume %d: %d local, %d upper, writes held: %v", d.vol, d.local, d.ublkRequests, d.lineage.HoldsWrites())
+		if d.local != 0 || d.ublkRequests != 0 || d.gens.HoldsWrites() {
+			bad("volume %d: %d local, %d upper, writes held: %v", d.vol, d.local, d.ublkRequests, d.gens.HoldsWrites())
 		}
 		if d.record.rules.Storing() || d.record.rules.Awaited() != 0 {
 			bad("volume %d: votes are being stored", d.vol)
@@ -47,8 +47,8 @@ func (c *Core) CheckIdle() error {
 		}
 	}
 	for _, n := range c.connections() {
-		if n != nil && (n.ackWaiters != 0 || n.orphans != 0 || n.wish != nil) {
-			bad("connection to node %d: %d acks, %d orphans, change %v", n.peer, n.ackWaiters, n.orphans, n.wish != nil)
+		if n != nil && (n.ackWaiters != 0 || n.orphans != 0 || n.pendingChange != nil) {
+			bad("connection to node %d: %d acks, %d orphans, change %v", n.peer, n.ackWaiters, n.orphans, n.pendingChange != nil)
 		}
 	}
 	return errors.Join(errs...)
@@ -84,13 +84,13 @@ func (c *Core) CheckInvariants() error {
 
 // checkClusterRules describes the volume to cluster.Check.
 func (d *Device) checkClusterRules() error {
-	c, pl := d.c, &d.place
+	c, cs := d.c, &d.cluster
 	var room [6]cluster.Member // It keeps the members of most clusters off the heap.
 	v := cluster.Volume{Primary: c.role == state.Primary, Disk: d.disk, Members: room[:0],
-		Leads: pl.leads, DiskIsShown: uuid.Same(d.lineage.Current(), d.lineage.Exposed()), Announcing: pl.awaitsFollowers, Survives: pl.survivorDeadline != 0,
-		Stage: d.lineage.Stage(), HoldsWrites: d.lineage.HoldsWrites(), GenerationDue: d.lineage.IsDue(), HasProposed: d.lineage.Proposed() != 0,
-		Follows: pl.follows, Writers: pl.writers,
-		Quorate: d.quorate && c.countsVotes(), Overtaken: pl.informant.overtaken, Minority: d.record.verdict.minority,
+		Leads: cs.leads, DiskIsShown: uuid.Same(d.gens.Current(), d.gens.Exposed()), Announcing: cs.awaitsFollowers, Survives: cs.survivorDeadline != 0,
+		Stage: d.gens.Stage(), HoldsWrites: d.gens.HoldsWrites(), GenerationDue: d.gens.IsDue(), HasProposed: d.gens.Proposed() != 0,
+		Follows: cs.follows, Writers: cs.writers,
+		Quorate: d.quorate && c.countsVotes(), Overtaken: cs.currentVoter.overtaken, Minority: d.record.verdict.minority,
 	}
 	unreached := c.cluster.knownPrimaries &^ c.self()
 	for _, p := range d.peerDevices() {
@@ -98,12 +98,12 @@ func (d *Device) checkClusterRules() error {
 			continue
 		}
 		unreached &^= p.conn.node()
-		if w := p.exchange(); p.established() && w.hasStanding {
+		if w := p.exchange(); p.established() && w.hasReport {
 			theirs := &w.heard
-			follows := theirs.Is(standing.Follows) && theirs.Writers&c.self() != 0
-			v.Members = append(v.Members, cluster.Member{Node: int(p.conn.peer), Repl: p.repl, Claimed: theirs.Disk, Judged: p.disk,
-				Leads: p.conn.role == state.Primary && theirs.Is(standing.Leads), Strays: theirs.Echo == w.serial && !follows,
-				IsShown: uuid.Same(theirs.Gen, d.lineage.Exposed()), Excused: p.excused})
+			follows := theirs.Is(peerreport.Follows) && theirs.Writers&c.self() != 0
+			v.Members = append(v.Members, cluster.Member{Node: int(p.conn.peer), Repl: p.repl, Claimed: theirs.Disk, Evaluated: p.disk,
+				Leads: p.conn.role == state.Primary && theirs.Is(peerreport.Leads), DoesNotFollow: theirs.Echo == w.serial && !follows,
+				IsShown: uuid.Same(theirs.Gen, d.gens.Exposed()), Excluded: p.excluded})
 		} else if p.established() {
 			return nil // The rules yield to the decisions of a peer that sends no status reports.
 		}
@@ -120,11 +120,11 @@ func (c *Core) MayDiffer(vol uint16, peer uint8, at unit.Sector) bool {
 		return true
 	}
 	p := d.peers[n.idx]
-	if p == nil || p.slot < 0 || p.marks().Has(unit.BitOf(at)) || d.contested(at, at+1, nil) {
+	if p == nil || p.slot < 0 || p.marks().Has(unit.BitOf(at)) || d.hasPendingWrite(at, at+1, nil) {
 		return true
 	}
 	return slices.ContainsFunc(c.reqs.reqs, func(r *Request) bool {
-		isOpen := r.ahead || r.local&(localPending|postponed) != 0 || r.net[n.idx].inFlight()
+		isOpen := r.lostConflict || r.local&(localPending|postponed) != 0 || r.net[n.idx].inFlight()
 		return r.used && r.dev == d && r.isWrite() && r.sector <= at && at < r.end() && isOpen
 	})
 }
@@ -146,13 +146,13 @@ func (c *Core) IsLogged(io *DiskIO) bool {
 // DumpState describes the internal state that Status does not show. It is for tests.
 func (c *Core) DumpState() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "  transfer log %d, free requests %d/%d, peer requests %d/%d, epoch %d+%d\n", c.tl.n, c.reqs.left(), c.reqs.most,
+	fmt.Fprintf(&b, "  transfer log %d, free requests %d/%d, peer requests %d/%d, epoch %d+%d\n", c.tl.n, c.reqs.left(), c.reqs.limit,
 		len(c.preqs.free), len(c.preqs.reqs), c.epoch.number, c.epoch.writes)
 	for _, d := range c.vols {
 		fmt.Fprintf(&b, "  volume %d: %v, admission %d alWait %d hold %v failing %v busy %d\n", d.vol, d.store,
-			d.door.n, d.alWait.n, d.lineage.HoldsWrites(), d.failing, d.active.Len())
+			d.admission.n, d.alWait.n, d.gens.HoldsWrites(), d.failing, d.active.Len())
 		if d.takesPart() {
-			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.lineage.Stage(), d.record.verdict, d.record.rules.ReportTo(int(c.cfg.NodeID)))
+			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.gens.Stage(), d.record.verdict, d.record.rules.ReportTo(int(c.cfg.NodeID)))
 		}
 		for _, p := range d.peerDevices() {
 			if p != nil {
@@ -167,7 +167,7 @@ func (c *Core) DumpState() string {
 		}
 	}
 	if c.isCluster() {
-		fmt.Fprintf(&b, "  cluster %+v, quorum %v, transaction %v\n", c.cluster, !c.noQuorum, c.nine.twoPC.Busy())
+		fmt.Fprintf(&b, "  cluster %+v, quorum %v, transaction %v\n", c.cluster, !c.noQuorum, c.drbd9.twoPC.Busy())
 	}
 	return b.String()
 }
@@ -186,7 +186,7 @@ type Backlog struct {
 
 // Backlog returns the present lengths.
 func (c *Core) Backlog() Backlog {
-	b := Backlog{Waiters: len(c.waiters), Changes: len(c.wishes)}
+	b := Backlog{Waiters: len(c.waiters), Changes: len(c.queuedChanges)}
 	for _, d := range c.vols {
 		b.Meta, b.Evict, b.Busy = max(b.Meta, d.store.Jobs()), max(b.Evict, d.store.PagesToEvict()), max(b.Busy, d.active.Len())
 		for _, p := range d.peerDevices() {
@@ -207,19 +207,19 @@ func (c *Core) Backlog() Backlog {
 
 // Coverage counts the decisions that a core took, to show what a test run has covered: which event met which state of a
 // request, and which rule decided a handshake. A core counts nothing unless Config.Coverage is set.
-type Seen struct {
+type Coverage struct {
 	reqs  [reqEvents][netMask/netPending + 1]uint32
 	rules [128]uint32
 }
 
 // request counts an event that meets the network part of a request.
-func (s *Seen) request(ev reqEvent, was rq) {
+func (s *Coverage) request(ev reqEvent, was rq) {
 	if s != nil {
 		s.reqs[ev][was&netMask/netPending]++
 	}
 }
 
-func (s *Seen) rule(n int) {
+func (s *Coverage) rule(n int) {
 	if s != nil && n < len(s.rules) {
 		s.rules[n]++
 	}
@@ -227,7 +227,7 @@ func (s *Seen) rule(n int) {
 
 // Each calls f for each count that is not zero. The names have the forms "request EVENT in STATE" and "uuid
 // rule N".
-func (s *Seen) Each(f func(name string, n int)) {
+func (s *Coverage) Each(f func(name string, n int)) {
 	if s == nil {
 		return
 	}
@@ -249,10 +249,10 @@ func (s *Seen) Each(f func(name string, n int)) {
 func RequestEvents() []string { return reqEventNames[:] }
 
 // ReadsForComparison reports whether a DiskIO is the read of a comparison, ours or a peer's.
-func (c *Core) ReadsForLook(id IOID) bool {
+func (c *Core) ReadsForComparison(id IOID) bool {
 	if id.kind() == idPeerReq {
 		r := c.findPeerReq(id)
-		return r != nil && r.kind == prLook
+		return r != nil && r.kind == prCompare
 	}
-	return id.kind() == idLook
+	return id.kind() == idCompare
 }

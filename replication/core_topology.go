@@ -18,14 +18,14 @@ func (c *Core) newVolume(cmd *Command) {
 		return
 	}
 	d := newDevice(c, uint16(cmd.Vol))
-	d.client, d.cacheKept = cmd.Client, cmd.CacheKept
+	d.client, d.cacheTrusted = cmd.Client, cmd.CacheTrusted
 	d.noteCache()
-	d.place.aside = c.role == state.Primary && c.countsVotes()
+	d.cluster.aside = c.role == state.Primary && c.countsVotes()
 	c.nextMark++
 	d.mark = c.nextMark & 63
-	d.startLedger(cmd.Vote)
-	d.recallSightings(cmd.Sightings)
-	d.recallGeneration(cmd.Generation)
+	d.startRecord(cmd.Vote)
+	d.loadHighWaterMarks(cmd.HighWaterMarks)
+	d.loadGeneration(cmd.Generation)
 	i := 0
 	for i < len(c.vols) && c.vols[i].vol < d.vol {
 		i++
@@ -44,7 +44,7 @@ func newDevice(c *Core, vol uint16) *Device {
 	} else {
 		d.active.Init(1024)
 	}
-	d.door.init()
+	d.admission.init()
 	d.alWait.init()
 	for _, n := range c.connections() {
 		if n != nil {
@@ -74,7 +74,7 @@ func (c *Core) delVolume(cmd *Command) {
 			return
 		}
 		idle := func() bool {
-			return !d.busy() && d.sizing.own == nil && !d.record.rules.Storing() && !d.hasSightingsToStore() && !d.place.informant.file.isStoring
+			return !d.busy() && d.sizing.own == nil && !d.record.rules.Storing() && !d.hasHighWaterMarksToStore() && !d.cluster.currentVoter.file.isStoring
 		}
 		d.leavePeers(func() {
 			c.when(idle, func() {
@@ -160,13 +160,13 @@ func (d *Device) addPeer(n *Connection) {
 	}
 	d.peers[n.idx], d.genPeer = p, -1
 	p.coverByFlag()
-	d.lineage.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
+	d.gens.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
 	if d.store.IsOpen() && d.c.isCluster() {
-		d.lineage.Take(d.lineage.Current(), d.lineage.History(), func(peer int) uint64 {
+		d.gens.Take(d.gens.Current(), d.gens.History(), func(peer int) uint64 {
 			if peer == int(n.peer) {
 				return d.bitmapUUID(peer)
 			}
-			return d.lineage.Toward(peer).Bitmap
+			return d.gens.Toward(peer).Bitmap
 		})
 	}
 	if d.store.IsOpen() {
@@ -212,7 +212,7 @@ func (c *Core) forget(n *Connection) {
 			d.formerClients |= n.node()
 		}
 		d.peers[n.idx] = nil
-		d.lineage.Remove(int(n.peer))
+		d.gens.Remove(int(n.peer))
 		if d.store.IsOpen() && c.peersConfigured() == 1 && d.store.Peer(int(n.peer)).BitmapIndex >= 0 {
 			// Generations that begin while no peer is configured are stored in the entry of this last peer.
 			d.genPeer = int(n.peer)

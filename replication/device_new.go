@@ -43,7 +43,7 @@ func (d *Device) awaitsFirstAnswer() bool {
 // of its connected peers. Without a record that would be a stale read, and then a split brain. Under a record rule
 // CurrentData forbids both, and the wait only keeps up the connections that the other volumes need.
 func (d *Device) asksForPeersData() bool {
-	return d.awaitsFirstAnswer() || d.c.now < d.answersDue && d.place.awaitsFollowers
+	return d.awaitsFirstAnswer() || d.c.now < d.answersDue && d.cluster.awaitsFollowers
 }
 
 // heardNew handles the peer's announcement of a volume that it has just created, or to which it has attached a disk
@@ -156,7 +156,7 @@ func (d *Device) leavePeers(agreed, heard func()) {
 		if p != nil && p.established() && p.conn.usable() {
 			asked++
 			silent++
-			p.knowsRemoval = p.conn.sendsStandings()
+			p.knowsRemoval = p.conn.sendsReports()
 			d.c.agree(p.conn, p, twopc.Request{Want: twopc.WantVolumeGone}, func(state.RV) {
 				last(&asked, agreed)
 				d.c.whenOrAt(d.c.now+lastStateTimeout, func() bool { return !p.established() || !p.conn.usable() }, func() { last(&silent, heard) })
@@ -185,9 +185,9 @@ func (c *Core) whenGone(vol int, then func()) {
 func (d *Device) reviewAside(hadQuorum bool) {
 	switch {
 	case d.quorate || d.c.role != state.Primary:
-		d.place.aside = false
+		d.cluster.aside = false
 	case hadQuorum && d.ublkRequests == 0:
-		d.place.aside = d.neverHadData() || d.lackedByConnectedPeer() || d.losesDiskByCommand() && d.hasQuorateSibling()
+		d.cluster.aside = d.neverHadData() || d.lackedByConnectedPeer() || d.losesDiskByCommand() && d.hasQuorateSibling()
 	}
 }
 
@@ -205,7 +205,7 @@ func (d *Device) hasQuorateSibling() bool {
 //
 // Such a volume begins no generation (rule NewGeneration). An attempt would wait for a record that cannot be committed,
 // and would hold up a demotion.
-func (d *Device) isAside() bool { return d.place.aside && d.c.countsVotes() }
+func (d *Device) isAside() bool { return d.cluster.aside && d.c.countsVotes() }
 
 // lackedByConnectedPeer reports whether a peer is connected that does not have the volume.
 func (d *Device) lackedByConnectedPeer() bool {

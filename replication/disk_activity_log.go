@@ -30,7 +30,7 @@ func (d *Device) awaitsLogFlags() bool {
 func (d *Device) beginAL(r *Request) bool {
 	first, last := unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1)
 	st, ticket := actlog.Full, actlog.Ticket(0)
-	if d.place.writers == 0 || d.leavesRoomForOtherPrimary(int(last-first)+1) {
+	if d.cluster.writers == 0 || d.leavesRoomForOtherPrimary(int(last-first)+1) {
 		st, ticket = d.takeExtents(r.sector, r.end())
 	}
 	switch st {
@@ -77,7 +77,7 @@ func (d *Device) announceWrite(r *Request) {
 // crossed any change of state. The write takes its extents by peerAL all the same.
 func (c *Core) onWriteIntent(_ *Connection, p *PeerDevice, ev *Event) error {
 	k, d := ev.Packet, p.dev
-	logsPeersWrites := d.place.writers&p.conn.node() != 0 && d.needsAL() && !d.store.IsLogChanging()
+	logsPeersWrites := d.cluster.writers&p.conn.node() != 0 && d.needsAL() && !d.store.IsLogChanging()
 	if logsPeersWrites && d.inDevice(k.Sector, k.Size, wire.MaxTrimSize) == nil {
 		d.store.ExpectWrite(unit.ExtentOf(k.Sector), unit.ExtentOf(k.Sector+unit.SectorsOf(uint64(k.Size))-1))
 	}
@@ -187,7 +187,7 @@ func (d *Device) markUnloggedWrites() {
 			if w.dev != d {
 				continue
 			}
-			writer.markThirds(w.from, w.n)
+			writer.markThirdNodes(w.from, w.n)
 			for _, p := range d.peerDevices() {
 				if p != nil {
 					p.lastMarkedAt = max(p.lastMarkedAt, w.at)

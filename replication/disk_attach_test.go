@@ -167,8 +167,8 @@ func TestAttachNewerDisk(t *testing.T) {
 		if k := r.last(wire.PUUIDs); k != nil && k.UUIDs.Flags&wire.UUIDFlagDiscardMyData != 0 {
 			t.Errorf("%s: the disk is given up", c.what)
 		}
-		if r.d().lineage.Exposed() != rigUUID+0x100 {
-			t.Errorf("%s: applications see %x", c.what, r.d().lineage.Exposed())
+		if r.d().gens.Exposed() != rigUUID+0x100 {
+			t.Errorf("%s: applications see %x", c.what, r.d().gens.Exposed())
 		}
 	}
 }
@@ -260,7 +260,7 @@ func TestPeersLogCounts(t *testing.T) {
 	if r.c.role != state.Secondary {
 		t.Fatal(r.c.role)
 	}
-	r.d().lineage.CountBitsSince(rigPeer, rigUUID-0x100) // no generation begins, which the write would wait for
+	r.d().gens.CountBitsSince(rigPeer, rigUUID-0x100) // no generation begins, which the write would wait for
 	r.holdMeta = true
 	r.data(peerState(state.Primary, state.Diskless, uint8(state.Established)))
 	early := false

@@ -11,7 +11,7 @@ import (
 func TestUnseenGenerationGivesWayToThePeersBitmapUUID(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
-	r.d().lineage.StoringFailed(0xB0, 0xC0)
+	r.d().gens.StoringFailed(0xB0, 0xC0)
 	sb := md.Superblock{CurrentUUID: 0xC0}
 	for node := range sb.Peers {
 		sb.Peers[node] = md.Peer{BitmapUUID: 0xA0, BitmapIndex: -1}

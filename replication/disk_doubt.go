@@ -5,11 +5,11 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/internal/store"
-	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -26,15 +26,15 @@ import (
 // diverged (copiesOfTarget).
 
 const (
-	// questionPatience is for how long a read waits for one answer. A peer is not asked again until its late answer has come.
-	questionPatience = 2e9
-	// idOfQuestions is set in the block id of a question, beside idOfLooks.
+	// questionTimeout is for how long a read waits for one answer. A peer is not asked again until its late answer has come.
+	questionTimeout = 2e9
+	// idOfQuestions is set in the block id of a question, beside idOfComparisons.
 	idOfQuestions = 1 << 61
 )
 
 // question is one that the peer has not answered.
 type question struct {
-	look.Question
+	compare.Question
 	p       *PeerDevice
 	session *session.Session
 	store   *store.Store
@@ -42,19 +42,19 @@ type question struct {
 	until   int64
 	isEnded bool // The shell has its Answer.
 
-	isByParting bool // Some of its blocks are not clean, or there is a third disk. So all have to be unchanged since the divergence.
+	isByDivergence bool // Some of its blocks are not clean, or there is a third disk. So all have to be unchanged since the divergence.
 }
 
 // Prospect says who can be asked next about unverified blocks. Disks in sync come first.
-func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
+func (c *Core) Prospect(vol uint16, unverified compare.Unverified) (next compare.Prospect) {
 	d := c.device(vol)
 	if d == nil || d.disk != state.UpToDate && d.disk != state.Inconsistent {
 		return next
 	}
 	var outside uint64
 	if d.disk == state.UpToDate { // An Inconsistent disk does not backfill checksums from its own data.
-		next.Final = doubt.Blocks
-		outside = doubt.Blocks &^ d.blocksWhere(doubt.First, doubt.Blocks, func(unit.Bit) bool { return true })
+		next.Final = unverified.Blocks
+		outside = unverified.Blocks &^ d.blocksWhere(unverified.First, unverified.Blocks, func(unit.Bit) bool { return true })
 	}
 	for _, p := range d.peerDevices() {
 		if p == nil || p.client() {
@@ -62,18 +62,18 @@ func (c *Core) Prospect(vol uint16, doubt look.Doubt) (next look.Prospect) {
 		}
 		// A running resync may have sent a block before it was corrupted, and still have its bit.
 		willGetOurs := func(bit unit.Bit) bool { return p.isOwed(bit) && !p.mayBeAlike(bit) && !p.repl.IsSource() }
-		next.Final = d.blocksWhere(doubt.First, next.Final, willGetOurs)
+		next.Final = d.blocksWhere(unverified.First, next.Final, willGetOurs)
 		next.OutlastsCrash = next.OutlastsCrash || p.isInSync() && p.takesQuestions() && p.answersAfterAllDisks()
-		if nodes.Set(doubt.Asked)&p.conn.node() != 0 || !p.takesQuestions() {
+		if nodes.Set(unverified.Asked)&p.conn.node() != 0 || !p.takesQuestions() {
 			continue
 		}
 		// Beside a third disk a clean block is repaired like a corrupt one, by a write that reaches all disks.
-		clean, parted := p.cleanCopies(doubt), p.copiesOfTarget(doubt, true)
-		isAsInSync := !p.repl.IsSource() || parted == 0 && p.hasThirdDisk(anyPeer)
+		clean, diverged := p.cleanCopies(unverified), p.copiesOfTarget(unverified, true)
+		isAsInSync := !p.repl.IsSource() || diverged == 0 && p.hasThirdDisk(anyPeer)
 		if clean != 0 && isAsInSync && (next.Counts == 0 || next.IsTarget) {
 			next.Node, next.Counts, next.IsTarget = p.conn.peer, clean, false
-		} else if clean|parted != 0 && next.Counts == 0 {
-			next.Node, next.Counts, next.IsTarget = p.conn.peer, clean|parted, true
+		} else if clean|diverged != 0 && next.Counts == 0 {
+			next.Node, next.Counts, next.IsTarget = p.conn.peer, clean|diverged, true
 		}
 	}
 	next.Final |= outside
@@ -95,12 +95,12 @@ func (p *PeerDevice) isOwed(bit unit.Bit) bool { return p.slot >= 0 && p.marks()
 // isSureToGet reports whether a block will be copied to the peer. A bit is dropped without a copy if the stamps of the two disks
 // turn out equal, which they cannot after an attach.
 func (p *PeerDevice) isSureToGet(bit unit.Bit) bool {
-	return p.isOwed(bit) && (p.repl.IsSource() || p.dev.parting.IsOfAttach)
+	return p.isOwed(bit) && (p.repl.IsSource() || p.dev.divergence.IsOfAttach)
 }
 
 // canBeOwedMore reports whether the peer is away, and a resync with it is due that would also bring a block which is marked now.
 func (p *PeerDevice) canBeOwedMore() bool {
-	return p.dev.parting.IsOfAttach && p.repl == state.Off && p.slot >= 0 && p.weight() > 0
+	return p.dev.divergence.IsOfAttach && p.repl == state.Off && p.slot >= 0 && p.weight() > 0
 }
 
 func (p *PeerDevice) takesQuestions() bool {
@@ -110,12 +110,12 @@ func (p *PeerDevice) takesQuestions() bool {
 
 // cleanCopies returns the unverified blocks that the peer's disk has to have just as ours does. The target of a resync
 // asks only about blocks that it would serve.
-func (p *PeerDevice) cleanCopies(doubt look.Doubt) uint64 {
+func (p *PeerDevice) cleanCopies(unverified compare.Unverified) uint64 {
 	isInSync := p.isInSync() && p.isGoodCopy()
 	if !isInSync && !p.resyncKnowsAllDifferences() {
 		return 0
 	}
-	return p.dev.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
+	return p.dev.blocksWhere(unverified.First, unverified.Blocks, func(bit unit.Bit) bool {
 		return !p.isOwed(bit) && p.dev.mayReadLocal(bit.Sector(), (bit+1).Sector())
 	})
 }
@@ -142,14 +142,14 @@ func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 //     two copies can differ only by damage.
 //   - mayMark is true, and the block can still be marked toward the third disk. If that disk takes its resync from the target
 //     instead, it gets the block from there.
-func (p *PeerDevice) copiesOfTarget(doubt look.Doubt, mayMark bool) uint64 {
+func (p *PeerDevice) copiesOfTarget(unverified compare.Unverified, mayMark bool) uint64 {
 	d := p.dev
 	isSource := p.repl.IsSource() || p.repl == state.Established && d.c.inUse() // The offer of a Primary may be yet to come.
 	if p.likeness != wasAlike || !isSource || d.disk != state.UpToDate {
 		return 0
 	}
-	wereEqual := d.parting.LostAsPrimary&p.conn.node() != 0 && !d.parting.IsOfAttach
-	return d.blocksWhere(doubt.First, doubt.Blocks, func(bit unit.Bit) bool {
+	wereEqual := d.divergence.LostAsPrimary&p.conn.node() != 0 && !d.divergence.IsOfAttach
+	return d.blocksWhere(unverified.First, unverified.Blocks, func(bit unit.Bit) bool {
 		keepsItsCopy := func(q *PeerDevice) bool {
 			isExcepted := p.isOwed(bit) && (wereEqual || mayMark && q.canBeOwedMore())
 			return !isExcepted && !q.isSureToGet(bit)
@@ -166,27 +166,27 @@ func (p *PeerDevice) hasThirdDisk(meets func(*PeerDevice) bool) bool {
 func anyPeer(*PeerDevice) bool { return true }
 
 // isBeingWritten reports whether a write to the range may be on its way to one of the disks.
-func (d *Device) isBeingWritten(s look.Span) bool {
-	return d.active.Overlaps(s.From, s.End, interval.Write|interval.PeerWrite) || d.contested(s.From, s.End, nil)
+func (d *Device) isBeingWritten(s compare.Span) bool {
+	return d.active.Overlaps(s.From, s.End, interval.Write|interval.PeerWrite) || d.hasPendingWrite(s.From, s.End, nil)
 }
 
-func (q *question) span() look.Span {
+func (q *question) span() compare.Span {
 	first := unit.Bit(q.First)
-	return look.Span{From: (first + unit.Bit(bits.TrailingZeros64(q.Counts))).Sector(), End: (first + unit.Bit(bits.Len64(q.Counts))).Sector()}
+	return compare.Span{From: (first + unit.Bit(bits.TrailingZeros64(q.Counts))).Sector(), End: (first + unit.Bit(bits.Len64(q.Counts))).Sector()}
 }
 
 // stillCounts reports whether the peer's copies count as they did for the Prospect.
 func (q *question) stillCounts() bool {
-	p, doubt := q.p, look.Doubt{First: q.First, Blocks: q.Counts}
+	p, unverified := q.p, compare.Unverified{First: q.First, Blocks: q.Counts}
 	switch {
 	case q.session.HasEnded() || !p.conn.usable() || p.dev.store != q.store:
 		return false
-	case q.WantsData && bits.OnesCount64(uint64(p.dev.scene().primaries)) > 1:
+	case q.WantsData && bits.OnesCount64(uint64(p.dev.replicas().primaries)) > 1:
 		return false // A write that has lost a conflict is on one disk until it is repeated, so a difference proves nothing.
-	case q.isByParting:
-		return p.copiesOfTarget(doubt, !q.WantsData) == q.Counts
+	case q.isByDivergence:
+		return p.copiesOfTarget(unverified, !q.WantsData) == q.Counts
 	}
-	return p.cleanCopies(doubt) == q.Counts
+	return p.cleanCopies(unverified) == q.Counts
 }
 
 // onQuestion sends a question. If its blocks count for different reasons it gets an empty answer, and the shell then asks
@@ -196,11 +196,11 @@ func (c *Core) onQuestion(ev *Event) {
 	q := &question{Question: *ev.Question}
 	if d != nil && n != nil && n.usable() {
 		q.p, q.session, q.store = d.peers[n.idx], n.session, d.store
-		q.isByParting = q.IsTarget && q.p != nil && (q.p.hasThirdDisk(anyPeer) || q.p.cleanCopies(look.Doubt{First: q.First, Blocks: q.Counts}) != q.Counts)
+		q.isByDivergence = q.IsTarget && q.p != nil && (q.p.hasThirdDisk(anyPeer) || q.p.cleanCopies(compare.Unverified{First: q.First, Blocks: q.Counts}) != q.Counts)
 	}
 	vol := ev.Vol
-	if q.isByParting && q.WantsData && q.oweToThirdDisks() {
-		c.when(func() bool { return d.place.marksBeingSaved == 0 }, func() { c.ask(vol, q) })
+	if q.isByDivergence && q.WantsData && q.oweToThirdDisks() {
+		c.when(func() bool { return d.cluster.marksBeingSaved == 0 }, func() { c.ask(vol, q) })
 		return
 	}
 	c.ask(vol, q)
@@ -210,7 +210,7 @@ func (c *Core) onQuestion(ev *Event) {
 // stored, which has to end before a block is replaced.
 func (q *question) oweToThirdDisks() bool {
 	d := q.p.dev
-	if q.p.copiesOfTarget(look.Doubt{First: q.First, Blocks: q.Counts}, true) != q.Counts {
+	if q.p.copiesOfTarget(compare.Unverified{First: q.First, Blocks: q.Counts}, true) != q.Counts {
 		return false
 	}
 	for _, third := range d.peerDevices() {
@@ -222,36 +222,36 @@ func (q *question) oweToThirdDisks() bool {
 		})
 		d.saveMarks() // Even a bit that was there may be only in memory.
 	}
-	return d.place.marksBeingSaved > 0
+	return d.cluster.marksBeingSaved > 0
 }
 
 // ask sends a question, or gives the shell an empty answer if the peer's copies do not count.
 func (c *Core) ask(vol uint16, q *question) {
 	if q.p == nil || !q.stillCounts() {
-		c.out.Answers = append(c.out.Answers, Answer{vol, look.Answer{ID: q.ID}})
+		c.out.Answers = append(c.out.Answers, Answer{vol, compare.Answer{ID: q.ID}})
 		return
 	}
-	c.looks.serial = (c.looks.serial + 1) & genMask
-	q.serial, q.until, c.questions = c.looks.serial, c.now+questionPatience, append(c.questions, q)
-	flags, s := lookFlags(look.AskOpinion), q.span()
+	c.comparisons.serial = (c.comparisons.serial + 1) & genMask
+	q.serial, q.until, c.questions = c.comparisons.serial, c.now+questionTimeout, append(c.questions, q)
+	flags, s := compareFlags(compare.AskOpinion), q.span()
 	if q.WantsData {
-		flags = lookFlags(look.AskData)
+		flags = compareFlags(compare.AskData)
 	}
-	if q.isByParting {
-		flags |= lookByParting
+	if q.isByDivergence {
+		flags |= compareByDivergence
 	}
-	k := &q.p.sendOn(wire.Data, wire.PLook).Packet
-	k.Sector, k.Size, k.BlockID, k.Flags = s.From, uint32((s.End - s.From).Bytes()), idOfLooks|idOfQuestions|uint64(q.serial), uint32(flags)
+	k := &q.p.sendOn(wire.Data, wire.PCompare).Packet
+	k.Sector, k.Size, k.BlockID, k.Flags = s.From, uint32((s.End - s.From).Bytes()), idOfComparisons|idOfQuestions|uint64(q.serial), uint32(flags)
 }
 
 // mayAnswerQuestion reports whether our copy counts for a peer's question, as far as we can tell.
 func (r *peerReq) mayAnswerQuestion() bool {
 	p, d := r.p, r.p.dev
 	switch {
-	case d.disk < state.Inconsistent || d.isBeingWritten(look.Span(r.span())):
+	case d.disk < state.Inconsistent || d.isBeingWritten(compare.Span(r.span())):
 		return false
-	case r.flags&lookByParting != 0:
-		return r.isUnchangedSinceParting()
+	case r.flags&compareByDivergence != 0:
+		return r.isUnchangedSinceDivergence()
 	}
 	hasCleanBlocks := d.disk == state.UpToDate || p.resyncKnowsAllDifferences()
 	return hasCleanBlocks && (p.slot < 0 || p.marks().Count(unit.Outward(r.sector, r.sectors())) == 0)
@@ -269,7 +269,7 @@ func (c *Core) onAnswer(p *PeerDevice, ev *Event) error {
 		return errors.New("it does not fit the question that it answers")
 	}
 	c.questions = slices.Delete(c.questions, at, at+1)
-	answer := look.Answer{ID: q.ID}
+	answer := compare.Answer{ID: q.ID}
 	switch {
 	case q.isEnded:
 		return nil
@@ -277,7 +277,7 @@ func (c *Core) onAnswer(p *PeerDevice, ev *Event) error {
 	case hasData:
 		answer.Buf = uint32(ev.Buf)
 		c.out.Free, ev.Buf = append(c.out.Free, ev.Buf), 0
-	case k.Flags&(lookUnreadable|lookRefused) == 0:
+	case k.Flags&(compareUnreadable|compareRefused) == 0:
 		answer.Opinion = slices.Clone(k.Digest)
 	}
 	q.end(answer)
@@ -285,7 +285,7 @@ func (c *Core) onAnswer(p *PeerDevice, ev *Event) error {
 }
 
 // end gives the shell the answer. The wait for it says nothing against our disk.
-func (q *question) end(answer look.Answer) {
+func (q *question) end(answer compare.Answer) {
 	d := q.p.dev
 	q.isEnded = true
 	d.c.out.Answers = append(d.c.out.Answers, Answer{d.vol, answer})
@@ -299,7 +299,7 @@ func (c *Core) expireQuestions() {
 		switch {
 		case q.isEnded:
 		case isGone || c.now >= q.until || !q.stillCounts():
-			q.end(look.Answer{ID: q.ID})
+			q.end(compare.Answer{ID: q.ID})
 		default:
 			c.wake(q.until)
 		}

@@ -3,10 +3,10 @@ package replication
 import (
 	"slices"
 
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/standing"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -19,22 +19,22 @@ import (
 
 // These times are in ns.
 const (
-	hangPatience     = 5e9   // A disk hangs when it has had work and has completed nothing for so long.
-	lookHangPatience = 60e9  // The timeout instead, while the disk's only work is the reads of comparisons.
-	workingPause     = 1e9   // A replacement disk counts as working if it is idle, or has completed I/O within this time.
-	hangReview       = 250e6 // While a disk hangs and stays in use, the Primary checks at this interval whether it can drop it.
+	hangTimeout           = 5e9   // A disk hangs when it has had work and has completed nothing for so long.
+	comparisonHangTimeout = 60e9  // The timeout instead, while the disk's only work is the reads of comparisons.
+	workingPause          = 1e9   // A replacement disk counts as working if it is idle, or has completed I/O within this time.
+	hangReview            = 250e6 // While a disk hangs and stays in use, the Primary checks at this interval whether it can drop it.
 
-	firstRest   = 10e9   // A peer whose disk has hung for the second time is kept away for this long.
-	longestRest = 320e9  // That time doubles with each further hang, up to this one.
-	hangsExpire = 3600e9 // After so long without a hang, the earlier ones no longer count.
+	firstHangBackoff = 10e9   // A peer whose disk has hung for the second time is kept away for this long.
+	maxHangBackoff   = 320e9  // That time doubles with each further hang, up to this one.
+	hangsExpire      = 3600e9 // After so long without a hang, the earlier ones no longer count.
 )
 
 // diskWatch tracks the progress of our disk. It is reset at each attach.
 type diskWatch struct {
 	completions, seen uint32 // How many I/Os have ended, now and at the last check.
 	since             int64  // Since then the disk has had work and has completed nothing. It is 0 while the disk is idle.
-	lookReads         int    // How many of the I/Os in flight are reads of comparisons.
-	onlyLooks         bool   // The disk has had only the reads of comparisons from since on.
+	comparisonReads   int    // How many of the I/Os in flight are reads of comparisons.
+	onlyComparisons   bool   // The disk has had only the reads of comparisons from since on.
 	hangs             bool
 	isGivenUp         bool  // The shell has been asked to give the disk up.
 	reviewAt          int64 // When leaveHungDisks is to run again, or 0.
@@ -43,10 +43,10 @@ type diskWatch struct {
 // watchDisk notes the progress of our disk. It runs at the end of each Ready, when all new I/O has been issued.
 func (d *Device) watchDisk() {
 	w, now := &d.watch, d.c.now
-	if w.completions != w.seen || w.since == 0 || w.onlyLooks && !w.hangs && !d.servesOnlyLooks() {
+	if w.completions != w.seen || w.since == 0 || w.onlyComparisons && !w.hangs && !d.servesOnlyComparisons() {
 		w.seen, w.since = w.completions, 0
 		if d.local > 0 || d.store.IsWriting() {
-			w.since, w.onlyLooks = now, d.servesOnlyLooks()
+			w.since, w.onlyComparisons = now, d.servesOnlyComparisons()
 		}
 	}
 	if w.since != 0 && !w.hangs {
@@ -56,35 +56,35 @@ func (d *Device) watchDisk() {
 
 // servesOnlyComparisons reports whether the disk's only work is the reads of comparisons, for which nothing waits.
 // Those of a lost peer do not qualify, because a failover and the next connection wait for them.
-func (d *Device) servesOnlyLooks() bool {
-	return d.watch.lookReads > 0 && d.watch.lookReads == int(d.local) && !d.store.IsWriting() && d.c.orphansDone()
+func (d *Device) servesOnlyComparisons() bool {
+	return d.watch.comparisonReads > 0 && d.watch.comparisonReads == int(d.local) && !d.store.IsWriting() && d.c.orphansDone()
 }
 
 // countComparison counts the start or the end of a comparison's I/O. A search for holes reads no sector, so it is
 // ordinary work.
-func (w *diskWatch) countLook(kind look.Kind, n int) {
-	if kind != look.Holes {
-		w.lookReads += n
+func (w *diskWatch) countComparison(kind compare.Kind, n int) {
+	if kind != compare.Holes {
+		w.comparisonReads += n
 	}
 }
 
 // watchEndOfComparison must be called before the localDone of a comparison's I/O. It keeps a failed read from counting
 // as progress while other work waits. Otherwise a drive that retries one bad sector after the other could keep
 // applications waiting without a limit.
-func (d *Device) watchEndOfLook(kind look.Kind, errno int32) {
+func (d *Device) watchEndOfComparison(kind compare.Kind, errno int32) {
 	w := &d.watch
-	if errno != 0 && kind != look.Holes && (int(d.local) > w.lookReads || d.store.IsWriting()) {
+	if errno != 0 && kind != compare.Holes && (int(d.local) > w.comparisonReads || d.store.IsWriting()) {
 		w.completions--
 	}
-	w.countLook(kind, -1)
+	w.countComparison(kind, -1)
 }
 
 // hangsAt returns from when a disk that has work counts as hung, unless it completes some.
 func (w *diskWatch) hangsAt() int64 {
-	if w.onlyLooks {
-		return w.since + lookHangPatience
+	if w.onlyComparisons {
+		return w.since + comparisonHangTimeout
 	}
-	return w.since + hangPatience
+	return w.since + hangTimeout
 }
 
 // onDiskProgress counts a part of a long operation like a completion.
@@ -112,7 +112,7 @@ func (c *Core) anyDiskHangs() bool {
 }
 
 // saysDiskHangs reports whether the peer says that one of its disks hangs.
-func (p *PeerDevice) saysDiskHangs() bool { return p.exchange().heard.Says(standing.Hangs) }
+func (p *PeerDevice) saysDiskHangs() bool { return p.exchange().heard.Says(peerreport.Hangs) }
 
 // hasWorkingDisk reports whether our disk is good, and has done all its work or is doing it.
 func (d *Device) hasWorkingDisk() bool {
@@ -172,26 +172,26 @@ func (d *Device) keepsQuorumWithoutDisk() bool {
 // peerHangs is the backoff for a peer that a Primary has dropped because its disk hung. It lasts as long as the peer is
 // configured.
 type peerHangs struct {
-	lastAt     int64
-	nextRest   int64 // How long the peer is kept away after its next hang.
-	restsUntil int64 // Until then we do not connect to it, or 0.
+	lastAt       int64
+	nextBackoff  int64 // How long the peer is kept away after its next hang.
+	backoffUntil int64 // Until then we do not connect to it, or 0.
 }
 
 func (h *peerHangs) add(now int64) {
 	if now > h.lastAt+hangsExpire {
-		h.nextRest = 0
+		h.nextBackoff = 0
 	}
-	h.lastAt, h.restsUntil = now, now+h.nextRest
-	h.nextRest = min(max(2*h.nextRest, firstRest), longestRest)
+	h.lastAt, h.backoffUntil = now, now+h.nextBackoff
+	h.nextBackoff = min(max(2*h.nextBackoff, firstHangBackoff), maxHangBackoff)
 }
 
 // backoffTimer ends the time for which a peer is kept away. It does so at once if we need the peer, or are no longer
 // Primary. It returns the next deadline, or 0.
-func (n *Connection) restTimer() int64 {
+func (n *Connection) backoffTimer() int64 {
 	c, h := n.c, &n.hangs
-	if h.restsUntil != 0 && (c.now >= h.restsUntil || c.noQuorum || !c.inUse() || !every(c.vols, (*Device).hasData)) {
-		h.restsUntil = 0
+	if h.backoffUntil != 0 && (c.now >= h.backoffUntil || c.noQuorum || !c.inUse() || !every(c.vols, (*Device).hasData)) {
+		h.backoffUntil = 0
 		n.reconnect()
 	}
-	return h.restsUntil
+	return h.backoffUntil
 }

@@ -30,8 +30,8 @@ func TestAckOfLostPeer(t *testing.T) {
 			want = errIO
 		}
 		r.failDisk()
-		if e := r.errnoOf(0); e != want || r.d().lineage.LacksWrites() == lost {
-			t.Errorf("lost %v: errno %d, others have newer data: %v", lost, e, r.d().lineage.LacksWrites())
+		if e := r.errnoOf(0); e != want || r.d().gens.LacksWrites() == lost {
+			t.Errorf("lost %v: errno %d, others have newer data: %v", lost, e, r.d().gens.LacksWrites())
 		}
 	}
 }
@@ -77,8 +77,8 @@ func TestAckOfInvalidatedPeer(t *testing.T) {
 		t.Fatal(r.p().repl)
 	}
 	r.failDisk()
-	if e := r.errnoOf(0); e != errIO || r.d().lineage.LacksWrites() {
-		t.Errorf("errno %d, others have newer data: %v", e, r.d().lineage.LacksWrites())
+	if e := r.errnoOf(0); e != errIO || r.d().gens.LacksWrites() {
+		t.Errorf("errno %d, others have newer data: %v", e, r.d().gens.LacksWrites())
 	}
 }
 

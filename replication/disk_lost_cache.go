@@ -46,29 +46,29 @@ import (
 
 // setCacheTrusted records whether our disk is known to have lost no cache. The shell passes that on to the next core of
 // the same boot.
-func (d *Device) setCacheKept(kept bool) {
-	if d.cacheKept != kept {
-		d.cacheKept = kept
+func (d *Device) setCacheTrusted(kept bool) {
+	if d.cacheTrusted != kept {
+		d.cacheTrusted = kept
 		d.noteCache()
 		d.c.markRulesDue()
 	}
 }
 
 func (d *Device) noteCache() {
-	d.c.out.Caches = append(d.c.out.Caches, CacheNote{Vol: d.vol, Kept: d.cacheKept})
+	d.c.out.Caches = append(d.c.out.Caches, CacheNote{Vol: d.vol, Trusted: d.cacheTrusted})
 }
 
 // cacheFlag returns the flag with which a P_STATE tells the peer that our data may have lost a cache.
 func (p *PeerDevice) cacheFlag() wire.StateWord {
-	if d := p.dev; !d.cacheKept && d.disk >= state.Negotiating && p.conn.tellsOfLostCaches() {
-		return wire.StateCacheInDoubt
+	if d := p.dev; !d.cacheTrusted && d.disk >= state.Negotiating && p.conn.tellsOfLostCaches() {
+		return wire.StateCacheUnverified
 	}
 	return 0
 }
 
 // hearCacheFlag notes whether the peer's P_STATE says that the peer's data may have lost a cache.
 func (p *PeerDevice) hearCacheFlag(w wire.StateWord) {
-	p.cacheInDoubt = w.Has(wire.StateCacheInDoubt) && p.conn.tellsOfLostCaches()
+	p.cacheIsSuspect = w.Has(wire.StateCacheUnverified) && p.conn.tellsOfLostCaches()
 }
 
 // flushResult takes the errno of a flush of our disk, and returns the errno that counts.
@@ -80,7 +80,7 @@ func (d *Device) flushResult(errno int32) int32 {
 		return 0
 	}
 	d.cache.failed = true // A failed flush counts as a power cut of this disk (rule FailedFlush).
-	d.setCacheKept(false)
+	d.setCacheTrusted(false)
 	if d.c.inUse() && !d.cache.empty() {
 		d.addUnstable(d.c.self())
 	}
@@ -109,7 +109,7 @@ func (d *Device) readResult(errno int32) int32 {
 func (d *Device) flushFailedBeforeAttach(cmd *Command) {
 	if d.disk == state.Diskless { // Otherwise the flush was that of another device than ours.
 		d.cache.failed = true
-		d.setCacheKept(false)
+		d.setCacheTrusted(false)
 	}
 	d.c.reply(cmd.ID, state.SSSuccess, "")
 }
@@ -141,7 +141,9 @@ func (d *Device) addUnstable(disks nodes.Set) {
 }
 
 // mayHaveLostOwnWrites reports whether our own disk may have lost answered writes with its cache.
-func (d *Device) mayHaveLostOwnWrites() bool { return d.unstable.disks&d.c.self() != 0 && !d.cacheKept }
+func (d *Device) mayHaveLostOwnWrites() bool {
+	return d.unstable.disks&d.c.self() != 0 && !d.cacheTrusted
+}
 
 // followCaches applies a change of the volume's disk states to what we know of unstable writes. isPromoted says that
 // the same change makes this node Primary.
@@ -151,31 +153,31 @@ func (d *Device) followCaches(was, is *resource.Volume, isPromoted bool) {
 		return
 	}
 	caches := cluster.Caches{Self: d.c.self(), IsPrimary: d.c.role == state.Primary, IsPromoted: isPromoted}
-	note := func(node nodes.Set, was, is state.Disk, isKept bool) {
+	note := func(node nodes.Set, was, is state.Disk, isTrusted bool) {
 		caches.GoodBefore |= node.If(was == state.UpToDate)
 		caches.GoodNow |= node.If(is == state.UpToDate)
-		caches.Kept |= node.If(isKept)
+		caches.Trusted |= node.If(isTrusted)
 	}
-	note(d.c.self(), was.Disk, is.Disk, d.cacheKept)
+	note(d.c.self(), was.Disk, is.Disk, d.cacheTrusted)
 	for i, p := range d.peerDevices() {
 		if p == nil {
 			continue
 		}
 		before, now := was.Peers[i].Disk, is.Peers[i].Disk
-		note(p.conn.node(), before, now, !p.cacheInDoubt)
+		note(p.conn.node(), before, now, !p.cacheIsSuspect)
 		// An Inconsistent disk keeps its state when it goes out of reach, and may have ended its resync by then.
 		isLost := now != before || was.Peers[i].Repl >= state.Established && is.Peers[i].Repl < state.Established
 		if before.HasData() && isLost && now != state.UpToDate && p.cachesAckedWrite() {
 			d.addUnstable(p.conn.node())
 		}
 	}
-	caches.Noted = d.unstable.disks
+	caches.LostUnflushed = d.unstable.disks
 	if caches.LosesWrites() {
 		d.loseWrites()
 	}
-	d.unstable.disks = caches.StillNoted()
-	if caches.EndsOwnDoubt() {
-		d.setCacheKept(true)
+	d.unstable.disks = caches.StillUnflushed()
+	if caches.TrustsOwnCache() {
+		d.setCacheTrusted(true)
 	}
 }
 
@@ -206,7 +208,7 @@ func (d *Device) loseWrites() {
 // counts as lacking them, as if they had been completed without it.
 func (d *Device) confirmFlush(r *Request) bool {
 	if !d.unstable.lost && d.disk != state.UpToDate && d.mayHaveLostOwnWrites() {
-		d.lineage.DiskMissedWrite()
+		d.gens.DiskMissedWrite()
 	}
 	if r.start > d.unstable.since {
 		d.unstable.disks = 0

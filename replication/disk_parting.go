@@ -1,8 +1,8 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/divergence"
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/parting"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -23,49 +23,49 @@ const (
 )
 
 // divergeAtAttach begins the divergence of a disk that has just been attached.
-func (d *Device) partAtAttach() {
-	if d.parting.End(); d.store.Flags()&md.Consistent != 0 {
-		d.part(^d.c.self(), 0)
-		d.parting.IsOfAttach = true
+func (d *Device) divergeAtAttach() {
+	if d.divergence.End(); d.store.Flags()&md.Consistent != 0 {
+		d.diverge(^d.c.self(), 0)
+		d.divergence.IsOfAttach = true
 	}
 }
 
-func (d *Device) part(from, writer nodes.Set) {
-	d.parting.Begin(from, parting.Moment{Generation: plainGen(d.lineage.Current()), HasCache: d.cacheKept, Writer: writer})
+func (d *Device) diverge(from, writer nodes.Set) {
+	d.divergence.Begin(from, divergence.Moment{Generation: plainGen(d.gens.Current()), HasCache: d.cacheTrusted, Writer: writer})
 }
 
-// followParting follows a change of the states of our disk and the peer's.
-func (p *PeerDevice) followParting(m *peerDeviceChange) {
+// followDivergence follows a change of the states of our disk and the peer's.
+func (p *PeerDevice) followDivergence(m *peerDeviceChange) {
 	d := p.dev
 	wasInSync := m.was.Repl == state.Established && m.was.Disk == state.UpToDate && m.wasDisk == state.UpToDate
 	switch {
 	case m.disk <= state.Failed && m.disk != state.Attaching, m.wasDisk == state.Inconsistent && m.disk > state.Inconsistent:
-		d.parting.End()
+		d.divergence.End()
 	case wasInSync && m.is.Repl < state.Established && m.disk > state.Inconsistent:
-		p.partAtLoss(m.wasConn.Role == state.Primary)
+		p.divergeAtLoss(m.wasConn.Role == state.Primary)
 	}
 	switch {
 	case m.is.Repl < state.Established || !m.is.Disk.HasData() || m.disk <= state.Negotiating:
 		p.likeness = notCompared
 	case p.likeness == notCompared:
-		p.likeness = p.compareAtParting()
+		p.likeness = p.compareAtDivergence()
 	}
 }
 
-// partAtLoss begins the divergence from a peer that was in sync.
+// divergeAtLoss begins the divergence from a peer that was in sync.
 //
 // The peer may lack some of our own writes, which may be answered all the same. Such a write is in the transfer log
 // until the peer has reported it stable, so all writes in that log count as changes. A write that the peer has refused
 // may have left only a bit, and two Primaries may each have writes that the other lacks. A Primary begins no divergence
 // in those two cases.
-func (p *PeerDevice) partAtLoss(wasPrimary bool) {
+func (p *PeerDevice) divergeAtLoss(wasPrimary bool) {
 	d, peer := p.dev, p.conn.node()
 	if d.c.inUse() && (wasPrimary || p.weight() > 0) {
 		return
 	}
-	d.part(peer, peer.If(wasPrimary && d.scene().primaries&^peer == 0))
-	d.parting.LostAsPrimary |= peer.If(d.c.inUse())
-	change := func(from, n unit.Sector) { d.parting.Change(unit.Outward(from, n)) }
+	d.diverge(peer, peer.If(wasPrimary && d.replicas().primaries&^peer == 0))
+	d.divergence.LostAsPrimary |= peer.If(d.c.inUse())
+	change := func(from, n unit.Sector) { d.divergence.Change(unit.Outward(from, n)) }
 	d.c.tl.walk(func(r *Request) bool {
 		if r.dev == d && r.isWrite() {
 			change(r.sector, r.sectors())
@@ -77,16 +77,16 @@ func (p *PeerDevice) partAtLoss(wasPrimary bool) {
 	})
 }
 
-// compareAtParting evaluates a disk that has just come into reach. A disk that may have lost its cache lacks writes
+// compareAtDivergence evaluates a disk that has just come into reach. A disk that may have lost its cache lacks writes
 // which were not flushed. That is harmless only if we know those writes, or if their applications have died: with our
 // cache too, or with the peer's.
-func (p *PeerDevice) compareAtParting() likeness {
-	ours := p.dev.parting.Moment
-	said, isHeard := p.dev.lineage.Heard(int(p.conn.peer))
-	lacksWrites := p.cacheInDoubt && ours.HasCache && (ours.Writer|p.dev.parting.LostAsPrimary)&p.conn.node() == 0
+func (p *PeerDevice) compareAtDivergence() likeness {
+	ours := p.dev.divergence.Moment
+	said, isHeard := p.dev.gens.Heard(int(p.conn.peer))
+	lacksWrites := p.cacheIsSuspect && ours.HasCache && (ours.Writer|p.dev.divergence.LostAsPrimary)&p.conn.node() == 0
 	// Our bits count from an older generation if the peer has got the name of ours without its data, as at the start of a resync.
 	wasBehind := p.gen().Bitmap != 0 && plainGen(p.gen().Bitmap) != ours.Generation
-	if isHeard && p.dev.parting.IsKnown() && plainGen(said.Current) == ours.Generation && said.Flags&uuid.FlagInconsistent == 0 && !lacksWrites && !wasBehind {
+	if isHeard && p.dev.divergence.IsKnown() && plainGen(said.Current) == ours.Generation && said.Flags&uuid.FlagInconsistent == 0 && !lacksWrites && !wasBehind {
 		return wasAlike
 	}
 	return wasUnlike
@@ -95,33 +95,33 @@ func (p *PeerDevice) compareAtParting() likeness {
 // mayBeAlike reports whether the peer's copy of a block may be as right as ours, although the disks are not in sync.
 func (p *PeerDevice) mayBeAlike(bit unit.Bit) bool {
 	d := p.dev
-	return p.likeness != wasUnlike && p.answersAfterAllDisks() && !d.parting.HasMetWriter && d.parting.IsUnchanged(p.conn.node(), bit)
+	return p.likeness != wasUnlike && p.answersAfterAllDisks() && !d.divergence.HasMetWriter && d.divergence.IsUnchanged(p.conn.node(), bit)
 }
 
 func (p *PeerDevice) answersAfterAllDisks() bool {
 	return p.conn.net.Protocol == ProtocolC && !p.dev.c.cfg.LocalFlush
 }
 
-// isUnchangedSinceParting is the target's part of that, for the range of a request.
-func (r *peerReq) isUnchangedSinceParting() bool {
+// isUnchangedSinceDivergence is the target's part of that, for the range of a request.
+func (r *peerReq) isUnchangedSinceDivergence() bool {
 	p := r.p
 	first, end := unit.Outward(r.sector, r.sectors())
-	for first < end && p.dev.parting.IsUnchanged(p.conn.node(), first) {
+	for first < end && p.dev.divergence.IsUnchanged(p.conn.node(), first) {
 		first++
 	}
 	return first == end && !p.dev.c.cfg.LocalFlush
 }
 
-// noteWritesSinceParting runs in Ready, and sees every write that our disk is about to get.
-func (d *Device) noteWritesSinceParting() {
-	d.parting.HasCache = d.parting.HasCache || d.c.resuming
-	writers := d.scene().primaries&^d.c.self() | d.place.writers&^d.parting.Writer
-	if d.parting.IsKnown() && !d.parting.HasMetWriter {
-		d.parting.HasMetWriter = writers&^d.laterWriters(writers) != 0
+// noteWritesSinceDivergence runs in Ready, and sees every write that our disk is about to get.
+func (d *Device) noteWritesSinceDivergence() {
+	d.divergence.HasCache = d.divergence.HasCache || d.c.resuming
+	writers := d.replicas().primaries&^d.c.self() | d.cluster.writers&^d.divergence.Writer
+	if d.divergence.IsKnown() && !d.divergence.HasMetWriter {
+		d.divergence.HasMetWriter = writers&^d.laterWriters(writers) != 0
 	}
 	for i := range d.c.out.Disk {
 		if io := &d.c.out.Disk[i]; io.Vol == d.vol && io.Op != OpRead && io.Op != OpFlush {
-			d.noteUseSinceParting(io.Sector, unit.SectorsOf(uint64(io.Bytes)))
+			d.noteUseSinceDivergence(io.Sector, unit.SectorsOf(uint64(io.Bytes)))
 		}
 	}
 }
@@ -136,17 +136,17 @@ func (d *Device) laterWriters(writers nodes.Set) nodes.Set {
 		case !p.client():
 			otherDisks++
 		case p.established() && p.conn.role == state.Secondary:
-			d.parting.Secondaries |= p.conn.node() &^ writers
+			d.divergence.Secondaries |= p.conn.node() &^ writers
 		}
 	}
-	return d.parting.Secondaries.If(otherDisks == 1)
+	return d.divergence.Secondaries.If(otherDisks == 1)
 }
 
-// noteUseSinceParting follows a write, or a read of an application. Only that ends the divergence from a disk in sync,
+// noteUseSinceDivergence follows a write, or a read of an application. Only that ends the divergence from a disk in sync,
 // because two disks that have just met may look so until one of them offers its resync.
-func (d *Device) noteUseSinceParting(from, n unit.Sector) {
-	d.parting.Join(^d.disksApart())
-	d.parting.Change(unit.Outward(from, n))
+func (d *Device) noteUseSinceDivergence(from, n unit.Sector) {
+	d.divergence.Join(^d.disksApart())
+	d.divergence.Change(unit.Outward(from, n))
 }
 
 // disksApart returns the other disks that are not in sync with ours.
@@ -161,10 +161,10 @@ func (d *Device) disksApart() (apart nodes.Set) {
 
 // onServedUnverified keeps a block from changing after somebody has seen it. An Inconsistent disk shows nobody its
 // blocks: it reads one only to offer it to its source.
-func (c *Core) onServedInDoubt(ev *Event) {
+func (c *Core) onServedUnverified(ev *Event) {
 	if d := c.device(ev.Vol); d != nil && d.disk != state.Inconsistent {
 		first, end := unit.Outward(ev.Sector, unit.SectorsOf(uint64(ev.Bytes)))
-		d.parting.Change(first, end)
-		d.guessWhatIsInDoubt(first, end)
+		d.divergence.Change(first, end)
+		d.markUnverifiedCrashDirty(first, end)
 	}
 }

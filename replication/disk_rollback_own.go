@@ -17,49 +17,49 @@ type ownDiskVerdict uint8
 
 const (
 	ownDiskIntact     ownDiskVerdict = iota // The disk was not found behind, or has been written since.
-	ownDiskDoubted                          // It is behind, and has met neither an intact disk nor all other disks.
+	ownDiskSuspect                          // It is behind, and has met neither an intact disk nor all other disks.
 	ownDiskRolledBack                       // It was behind, and is no longer suspect.
 )
 
-func (d *Device) ownStoredSighting() sighting { return d.seen.disks[d.c.cfg.NodeID] }
+func (d *Device) ownStoredHighWaterMark() highWaterMark { return d.highWater.disks[d.c.cfg.NodeID] }
 
 // noteOwnALSeq has the AL sequence number of our disk stored as its high-water mark. A suspect disk keeps the higher
 // mark, so that it is still suspect after a restart.
-func (d *Device) noteOwnTally() {
-	if tally, ok := d.store.Tally(); ok && d.seen.ownDisk != ownDiskDoubted {
-		d.noteSighting(d.c.cfg.NodeID, sighting{tally, d.lineage.Current()})
+func (d *Device) noteOwnALSeq() {
+	if alSeq, ok := d.store.ALSeq(); ok && d.highWater.ownDisk != ownDiskSuspect {
+		d.noteHighWaterMark(d.c.cfg.NodeID, highWaterMark{alSeq, d.gens.Current()})
 	}
 }
 
 // compareOwnDisk checks the disk that is being attached against its stored high-water mark. If the disk is behind, we
 // forget the marks of the other disks, because they may have been rolled back together with ours.
 func (d *Device) compareOwnDisk() {
-	k, own := &d.seen, d.ownStoredSighting()
+	k, own := &d.highWater, d.ownStoredHighWaterMark()
 	k.ownDisk = ownDiskIntact
-	if !d.store.HasLost(own.Tally) {
+	if !d.store.HasLost(own.Seq) {
 		return
 	}
-	k.ownDisk, k.disks = ownDiskDoubted, diskSightings{}
+	k.ownDisk, k.disks = ownDiskSuspect, diskHighWaterMarks{}
 	k.disks[d.c.cfg.NodeID] = own
 }
 
 // highWaterMarkOfUs returns the AL sequence number that our disk must have reached, given the mark that the peer has
 // sent. If the peer's disk is intact, our own stored mark counts instead, which may be higher.
-func (p *PeerDevice) sightingOfUs(told sighting) sighting {
-	if p.dev.doubtsDisk() && p.sightings.isIntact {
-		return p.dev.ownStoredSighting()
+func (p *PeerDevice) highWaterMarkOfUs(told highWaterMark) highWaterMark {
+	if p.dev.suspectsOwnDisk() && p.highWaterMarks.isIntact {
+		return p.dev.ownStoredHighWaterMark()
 	}
 	return told
 }
 
 // suspectsOwnDisk reports whether our disk was rolled back, and may lack writes that an absent disk has.
-func (d *Device) doubtsDisk() bool { return d.seen.ownDisk == ownDiskDoubted }
+func (d *Device) suspectsOwnDisk() bool { return d.highWater.ownDisk == ownDiskSuspect }
 
 // reviewOwnDisk ends the suspicion when the rollback has been repaired, the disk is used by force, or it has met all
 // other disks.
 func (d *Device) reviewOwnDisk() {
 	switch {
-	case !d.store.HasLost(d.ownStoredSighting().Tally):
+	case !d.store.HasLost(d.ownStoredHighWaterMark().Seq):
 	case d.c.inUse():
 		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSetBack, Vol: int(d.vol), Conn: -1,
 			Why: "this node has seen later writes on the disk, so it was restored from an image. The next resync copies all blocks"})
@@ -67,14 +67,14 @@ func (d *Device) reviewOwnDisk() {
 	case d.disksOutOfReach() != 0:
 		return
 	}
-	d.seen.ownDisk = ownDiskRolledBack
-	d.noteOwnTally()
+	d.highWater.ownDisk = ownDiskRolledBack
+	d.noteOwnALSeq()
 	d.c.markRulesDue()
 }
 
 // explainSuspectDisk explains the refusal of a promotion on a suspect disk. It returns "" if there is no such disk.
-func (c *Core) explainDoubtedDisk(rv state.RV) string {
-	at := slices.IndexFunc(c.vols, (*Device).doubtsDisk)
+func (c *Core) explainSuspectDisk(rv state.RV) string {
+	at := slices.IndexFunc(c.vols, (*Device).suspectsOwnDisk)
 	if at < 0 || rv != state.SSNoQuorum && rv != state.SSNoUpToDateDisk {
 		return ""
 	}

@@ -21,13 +21,13 @@ func (d *Device) newCurrentFor(lacking nodes.Set, next uint64, then func()) {
 	if !d.store.IsOpen() {
 		return // Only a disk can have a generation.
 	}
-	before := d.lineage.BeginAlone(lacking, next, d.c.role == state.Primary)
+	before := d.gens.BeginAlone(lacking, next, d.c.role == state.Primary)
 	d.forgetAcks()
 	d.keepParentWithoutEntry()
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StCurrentUUID, Vol: int(d.vol), Conn: -1, Why: "new current UUID"})
 	d.syncHeld(func(ok bool) {
 		if !ok {
-			d.lineage.StoringFailed(before, next)
+			d.gens.StoringFailed(before, next)
 		}
 		if ok && then != nil {
 			then()
@@ -37,14 +37,14 @@ func (d *Device) newCurrentFor(lacking nodes.Set, next uint64, then func()) {
 
 // syncHeld writes the superblock. Until that is done, no write is completed that some replica lacks.
 func (d *Device) syncHeld(then func(ok bool)) {
-	d.lineage.BeginStoring()
+	d.gens.BeginStoring()
 	d.syncAndRelease(then)
 }
 
 // syncAndRelease writes the superblock for which Lineage.BeginStoring has held the writes.
 func (d *Device) syncAndRelease(then func(ok bool)) {
 	d.store.Sync(func(ok bool) {
-		d.lineage.EndStoring()
+		d.gens.EndStoring()
 		then(ok)
 		d.c.releaseHeld()
 	})
@@ -53,7 +53,7 @@ func (d *Device) syncAndRelease(then func(ok bool)) {
 // releaseHeld completes the requests that were waiting for the superblock.
 func (c *Core) releaseHeld() {
 	c.tl.walk(func(r *Request) bool {
-		if r.hold && !r.dev.lineage.HoldsWrites() {
+		if r.hold && !r.dev.gens.HoldsWrites() {
 			r.hold = false
 			c.completeIfDone(r)
 		}
@@ -77,7 +77,7 @@ func (d *Device) forgetAcks() {
 // for the resume if a write that was in flight at the suspension is answered meanwhile, because a peer that returns
 // before the resume must not look equal.
 func (d *Device) beginPostponedGeneration() {
-	if d.lineage.IsDue() && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
+	if d.gens.IsDue() && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
 		d.newCurrentUUID(d.tellUUIDs)
 	}
 }
@@ -86,7 +86,7 @@ func (d *Device) beginPostponedGeneration() {
 // disk did all our writes. Under protocol A they may have been answered long ago. Nothing is resent to a disk that is
 // attached again, so it must not look equal.
 func (p *PeerDevice) beginGenerationIfLeftBehind() {
-	if d := p.dev; d.lineage.IsDue() && !d.c.isCluster() && p.established() && !p.disk.HasData() && p.weight() > 0 {
+	if d := p.dev; d.gens.IsDue() && !d.c.isCluster() && p.established() && !p.disk.HasData() && p.weight() > 0 {
 		d.beginPostponedGeneration()
 	}
 }
@@ -94,7 +94,7 @@ func (p *PeerDevice) beginGenerationIfLeftBehind() {
 // noteWriteWithoutPeer is called when a write succeeds that no good disk of a peer has.
 func (d *Device) noteWriteWithoutPeer(r *Request) {
 	if p := d.onlyPeer(); !d.c.isCluster() && (p == nil || r.net[p.conn.idx]&netOK == 0) {
-		d.lineage.PeerMissedWrite()
+		d.gens.PeerMissedWrite()
 	}
 }
 
@@ -118,7 +118,7 @@ func (d *Device) lacking() nodes.Set {
 
 // peerHasOurs reports whether a peer that will miss our next writes has our generation. If so, a new
 // generation has to begin before those writes.
-func (d *Device) peerHasOurs() bool { return d.lineage.Any(d.lacking(), d.lineage.HasOurs) }
+func (d *Device) peerHasOurs() bool { return d.gens.Any(d.lacking(), d.gens.HasOurs) }
 
 // contactLost begins a new generation because the peer's data are out of reach. While I/O is suspended, it
 // only notes that one is due.
@@ -129,12 +129,12 @@ func (p *PeerDevice) contactLost() {
 		primary = primary || q != nil && q.conn.role == state.Primary
 	}
 	lacking := d.lacking() | nodes.Of(int(p.conn.peer))
-	hasOurs := d.lineage.Any(lacking, d.lineage.HasOurs)
+	hasOurs := d.gens.Any(lacking, d.gens.HasOurs)
 	switch {
 	case !primary || !d.store.IsOpen() || d.disk < state.UpToDate:
 	case d.c.suspended():
 		if hasOurs {
-			d.lineage.PeerLostWhileSuspended()
+			d.gens.PeerLostWhileSuspended()
 		}
 		if p.established() && !p.disk.HasData() {
 			p.markUnanswered() // The disk may be back before its refusals arrive.
@@ -156,7 +156,7 @@ func (p *PeerDevice) beginGenerationForDisklessPrimary(promoted bool) {
 		next := d.uuidForPeersLostDisk()
 		if promoted { // The peer had no disk before its promotion either.
 			if next = d.c.random(); n.knowsDrawnGenerations() {
-				next = lostdisk.Drawn(d.lineage.Current(), next)
+				next = lostdisk.Drawn(d.gens.Current(), next)
 			}
 		}
 		d.newCurrent(next, func() { p.sendUUIDs(0) })
@@ -168,7 +168,7 @@ func (p *PeerDevice) beginGenerationForDisklessPrimary(promoted bool) {
 func (d *Device) uuidForPeersLostDisk() uint64 {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.established() && p.conn.role == state.Primary && p.disk < state.Inconsistent && d.c.role != state.Primary {
-			return lostdisk.Peers(d.lineage.Current())
+			return lostdisk.Peers(d.gens.Current())
 		}
 	}
 	return d.c.random()
@@ -178,7 +178,7 @@ func (d *Device) uuidForPeersLostDisk() uint64 {
 // has missed no write, that UUID wins against the generation which the peer began when we lost the disk. Otherwise it
 // is random.
 func (d *Device) uuidAfterOwnLostDisk() uint64 {
-	if next, ok := d.lineage.AfterReturn(); ok {
+	if next, ok := d.gens.AfterReturn(); ok {
 		return next
 	}
 	return d.c.random()
@@ -195,10 +195,10 @@ func (d *Device) promotedAlone() {
 	}
 	begun := func(g *uuid.Gen) bool { return lostdisk.IsPeers(g.Current, g.Bitmap) }
 	p := d.connectedPeer()
-	if !d.store.IsOpen() || p != nil && (p.disk >= state.Inconsistent || p.conn.role == state.Primary) || !d.lineage.Any(d.lacking(), begun) {
+	if !d.store.IsOpen() || p != nil && (p.disk >= state.Inconsistent || p.conn.role == state.Primary) || !d.gens.Any(d.lacking(), begun) {
 		return
 	}
-	d.lineage.Adopt(d.c.random(), true)
+	d.gens.Adopt(d.c.random(), true)
 	d.syncHeld(func(bool) { d.tellUUIDs() })
 }
 
@@ -213,7 +213,7 @@ func (p *PeerDevice) discardFlag() uuid.Flags {
 	if p.disk != state.UpToDate {
 		return 0
 	}
-	if d.c.inUse() && d.lineage.IsHandedOnAndPassed() {
+	if d.c.inUse() && d.gens.IsHandedOnAndPassed() {
 		return uuid.FlagDiscardMyData
 	}
 	return 0
@@ -226,7 +226,7 @@ func (p *PeerDevice) claimBitmap() { p.claimBitmapFrom(state.Consistent) }
 // claimBitmapFrom is claimBitmap for a disk that has at least the given state.
 func (p *PeerDevice) claimBitmapFrom(least state.Disk) {
 	if d := p.dev; d.shownDisk() >= least && p.gen().Bitmap == 0 && !d.c.isCluster() {
-		d.lineage.Claim(int(p.conn.peer), d.c.random())
+		d.gens.Claim(int(p.conn.peer), d.c.random())
 		d.store.Sync(nil)
 	}
 }
@@ -250,8 +250,8 @@ func (c *Core) claimMissed() {
 // fullSyncLost preserves a full sync of the peer that never began, by giving its bits a bitmap UUID. The next
 // handshake then finds them.
 func (p *PeerDevice) fullSyncLost() {
-	if d := p.dev; d.store.IsOpen() && !d.lineage.IsDue() && p.gen().Bitmap == 0 {
-		d.lineage.StartSource(int(p.conn.peer), d.c.random())
+	if d := p.dev; d.store.IsOpen() && !d.gens.IsDue() && p.gen().Bitmap == 0 {
+		d.gens.StartSource(int(p.conn.peer), d.c.random())
 		d.store.GenerationsChanged()
 	}
 }

@@ -3,9 +3,9 @@ package replication
 import (
 	"cmp"
 
+	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
-	"github.com/urbd/urbd/replication/internal/lineage"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -19,23 +19,23 @@ import (
 // call or an earlier one. A new generation is due when a node that will not get the next write may have the present one.
 func (d *Device) beginGenerationIfDue() (isUnderWay bool) {
 	c := d.c
-	if !d.lineage.IsBeginning() && d.lineage.IsDue() && c.role == state.Primary && d.mayGoOnAlone() {
-		d.lineage.Want()
+	if !d.gens.IsBeginning() && d.gens.IsDue() && c.role == state.Primary && d.mayGoOnAlone() {
+		d.gens.Want()
 		c.markRulesDue()
 	}
-	return d.lineage.IsBeginning()
+	return d.gens.IsBeginning()
 }
 
 // continueNewGeneration takes the beginning of a new generation to its next stage, if it is ready for that.
 func (d *Device) continueNewGeneration() {
-	l := &d.lineage
+	l := &d.gens
 	if !l.IsBeginning() {
 		return
 	}
 	facts := d.newGenerationFacts()
 	switch step := l.NextStep(&facts); step {
-	case lineage.Wait:
-	case lineage.Ask:
+	case generation.Wait:
+	case generation.Ask:
 		var proposal uint64
 		if d.hasSecondPrimary() {
 			proposal = d.nextGeneration()
@@ -43,17 +43,17 @@ func (d *Device) continueNewGeneration() {
 		l.Ask(proposal)
 		d.askMembers()
 		d.pingKernels()
-	case lineage.Draw:
+	case generation.Draw:
 		l.Draw(d.proposedOrNext())
 		d.c.markRulesDue()
-	case lineage.Begin:
+	case generation.Begin:
 		d.beginGeneration()
-	case lineage.AskInformants:
+	case generation.AskCurrentVoters:
 		d.rememberSettled(l.Exposed(), d.c.cfg.NodeID)
-		l.AskInformants()
+		l.AskCurrentVoters()
 		d.askMembers()
 	default:
-		l.End(step, d.place.stamp.Line)
+		l.End(step, d.cluster.stamp.Line)
 		d.c.releaseHeld()
 		d.c.markRulesDue()
 	}
@@ -61,26 +61,26 @@ func (d *Device) continueNewGeneration() {
 
 // proposedOrNext returns the generation that we have proposed if it can still be our next one, and otherwise another.
 func (d *Device) proposedOrNext() uint64 {
-	if proposed := d.lineage.Proposed(); d.mayBeNext(proposed) {
+	if proposed := d.gens.Proposed(); d.mayBeNext(proposed) {
 		return proposed
 	}
 	return d.nextGeneration()
 }
 
 // newGenerationFacts collects what decides the next step toward a new generation.
-func (d *Device) newGenerationFacts() lineage.Cluster {
-	pl := &d.place
-	return lineage.Cluster{Leads: pl.leads, MayGoOn: d.mayGoOnAlone(),
-		AnyLacks:         d.anyLacks(),
-		MustPropose:      d.hasSecondPrimary() && !d.mayBeNext(d.lineage.Proposed()),
-		AwaitsRecord:     d.awaitsSuccessor(),
-		HasDrawn:         d.mayBeNext(d.lineage.Drawn()),
-		AwaitsAnswers:    pl.awaitsFollowers || d.anyMember((*PeerDevice).holdsUp) || d.awaitsStoredInformants(),
-		Stable:           d.generationIsStable(),
-		OnGoodDisk:       d.disk == state.UpToDate || d.peerServes(),
-		NeedsInformants:  d.needsInformants() || d.asksToStore() || d.recorded(),
-		AwaitsInformants: d.anyMember((*PeerDevice).isNoInformantYet) || d.awaitsStoredInformants() || d.awaitsConfirmation(),
-		HasSuccessor:     d.recorded() && d.successor() != 0,
+func (d *Device) newGenerationFacts() generation.Cluster {
+	cs := &d.cluster
+	return generation.Cluster{Leads: cs.leads, MayGoOn: d.mayGoOnAlone(),
+		AnyLacks:            d.anyLacks(),
+		MustPropose:         d.hasSecondPrimary() && !d.mayBeNext(d.gens.Proposed()),
+		AwaitsRecord:        d.awaitsSuccessor(),
+		HasDrawn:            d.mayBeNext(d.gens.Drawn()),
+		AwaitsAnswers:       cs.awaitsFollowers || d.anyMember((*PeerDevice).holdsUp) || d.awaitsStoredCurrentVoters(),
+		Stable:              d.generationIsStable(),
+		OnGoodDisk:          d.disk == state.UpToDate || d.peerServes(),
+		NeedsCurrentVoters:  d.needsCurrentVoters() || d.asksToStore() || d.recorded(),
+		AwaitsCurrentVoters: d.anyMember((*PeerDevice).isNoCurrentVoterYet) || d.awaitsStoredCurrentVoters() || d.awaitsConfirmation(),
+		HasSuccessor:        d.recorded() && d.successor() != 0,
 	}
 }
 
@@ -103,8 +103,8 @@ func (p *PeerDevice) holdsUp() bool {
 // travels on the control stream and may overtake the P_STATE that says so. The request therefore waits for a new
 // generation, and the peer counts as lacking data until its next status report.
 func (p *PeerDevice) refused(r *Request) {
-	if d := p.dev; d.c.isCluster() && r.op != OpRead && p.disk == state.UpToDate && p.conn.sendsStandings() {
-		d.lineage.PeerFailedWrite()
+	if d := p.dev; d.c.isCluster() && r.op != OpRead && p.disk == state.UpToDate && p.conn.sendsReports() {
+		d.gens.PeerFailedWrite()
 		p.exchange().serial++
 		d.c.markRulesDue()
 	}
@@ -112,26 +112,26 @@ func (p *PeerDevice) refused(r *Request) {
 
 // lags reports whether a peer that follows us has yet to store our generation.
 func (p *PeerDevice) lags() bool {
-	theirs := p.peerStanding()
-	return p.disk == state.UpToDate && !(theirs.Is(standing.Firm) && p.dev.lineage.MayExpose(theirs.Gen))
+	theirs := p.peerReport()
+	return p.disk == state.UpToDate && !(theirs.Is(peerreport.Durable) && p.dev.gens.MayExpose(theirs.Gen))
 }
 
 // goodPeersAreUnstored reports whether some peers' disks are UpToDate, but none of them has stored that state and its
 // generation. Our own disk must not become Inconsistent yet, because a power cut would leave no good disk.
 func (d *Device) goodPeersAreUnstored() bool {
 	return d.peerServes() && !d.anyMember(func(p *PeerDevice) bool {
-		theirs := p.peerStanding()
-		return p.disk == state.UpToDate && theirs.Is(standing.Firm)
+		theirs := p.peerReport()
+		return p.disk == state.UpToDate && theirs.Is(peerreport.Durable)
 	})
 }
 
 // aheadOfFollowers reports whether our disk may be the only good one after a power cut, because a peer has yet to
 // store a new generation or the end of its resync.
 func (d *Device) aheadOfFollowers() bool {
-	return d.lineage.Stage() == lineage.Storing || d.goodPeersAreUnstored() || d.anyMember(func(p *PeerDevice) bool {
+	return d.gens.Stage() == generation.Storing || d.goodPeersAreUnstored() || d.anyMember(func(p *PeerDevice) bool {
 		s := &p.exchange().heard
-		kin, _ := p.kin()
-		return s.Is(standing.Follows) && (kin == uuid9.Newer || !s.Is(standing.Firm))
+		relation, _ := p.relation()
+		return s.Is(peerreport.Follows) && (relation == uuid9.Newer || !s.Is(peerreport.Durable))
 	})
 }
 
@@ -145,14 +145,14 @@ func (d *Device) beginGeneration() {
 	} else {
 		next = d.proposedOrNext()
 	}
-	d.lineage.Begin(next, d.leftOver() != 0 || d.recorded() && next != d.lineage.Drawn())
+	d.gens.Begin(next, d.leftOver() != 0 || d.recorded() && next != d.gens.Drawn())
 	d.storeGeneration(next)
 }
 
 // storeGeneration takes our disk to the generation that has just begun, and tells the followers to store it too.
 func (d *Device) storeGeneration(next uint64) {
 	c := d.c
-	d.place.askedAt = c.now
+	d.cluster.askedAt = c.now
 	if d.disk == state.UpToDate {
 		d.advance(next, nil)
 	}
@@ -160,7 +160,7 @@ func (d *Device) storeGeneration(next uint64) {
 	c.startEpoch()
 	for p := range d.members() {
 		switch {
-		case p.conn.sendsStandings():
+		case p.conn.sendsReports():
 		case d.disk == state.UpToDate:
 			p.sendUUIDs(kernelpeer.FlagNewGeneration)
 		default:
@@ -186,7 +186,7 @@ func (d *Device) forgetAcksLeftBehind() {
 // is none.
 func (d *Device) leftOver() uint64 {
 	if d.unseenIsNext() {
-		return d.lineage.Unseen()
+		return d.gens.Unseen()
 	}
 	return d.generationToFinish()
 }
@@ -194,7 +194,7 @@ func (d *Device) leftOver() uint64 {
 // nextGeneration returns the generation to begin: one that is left over from an earlier attempt, or else a
 // new one.
 func (d *Device) nextGeneration() uint64 {
-	return cmp.Or(d.leftOver(), uuid9.Child(d.lineage.Exposed(), int(d.c.cfg.NodeID), d.c.random()))
+	return cmp.Or(d.leftOver(), uuid9.Child(d.gens.Exposed(), int(d.c.cfg.NodeID), d.c.random()))
 }
 
 // mayBeNext reports whether gen can still be our next generation.
@@ -202,17 +202,17 @@ func (d *Device) mayBeNext(gen uint64) bool {
 	if left := d.leftOver(); left != 0 {
 		return gen == left
 	}
-	return gen != 0 && uuid9.IsChild(gen, d.lineage.Exposed(), int(d.c.cfg.NodeID))
+	return gen != 0 && uuid9.IsChild(gen, d.gens.Exposed(), int(d.c.cfg.NodeID))
 }
 
 // advance moves our disk on to the generation next. leader, if not nil, has the generations of the Primary
 // that began it.
-func (d *Device) advance(next uint64, leader *uuid9.Said) {
+func (d *Device) advance(next uint64, leader *uuid9.Ancestry) {
 	t := d.generations()
 	t.Advance(next, leader, d.c.random)
-	d.keepGenerations(t)
+	d.setGenerations(t)
 	for _, p := range d.peerDevices() {
-		if p != nil && !p.followsBesideTwoPrimaries() && !p.isWholeKernel() {
+		if p != nil && !p.followsBesideTwoPrimaries() && !p.isConsistentKernel() {
 			p.dirtyInSameGeneration = false // The generations now show which disk is newer. A kernel may take the generation although it lacks writes.
 		}
 	}
@@ -223,8 +223,8 @@ func (d *Device) advance(next uint64, leader *uuid9.Said) {
 // beginForcedGeneration begins a new generation on a disk that an administrator has declared UpToDate.
 func (d *Device) beginForcedGeneration() {
 	d.advance(d.c.random(), nil)
-	d.restamp(standing.Counted)
-	d.place.knownCurrent = true
+	d.restamp(peerreport.Counted)
+	d.cluster.knownCurrent = true
 	d.forceKernels()
 }
 
@@ -233,21 +233,21 @@ func (d *Device) beginForcedGeneration() {
 // followLeader decides whether our disk still follows a Primary, and moves on to a generation that the Primary has
 // begun. was and is are its previous and its new status report. goesOn says whether we know of every write that it made
 // in between.
-func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
+func (p *PeerDevice) followLeader(was, is *peerreport.Report, goesOn bool) {
 	d := p.dev
 	// With two Primaries, each one counts the writes of both in its own order, so their counts may differ.
-	two := was.Is(standing.Leads) && was.Stamp.Line == is.Stamp.Line && was.Writers != p.conn.node() || is.Writers != p.conn.node()
-	if two && d.place.follows && is.Writers == p.conn.node() && d.place.stamp.Line == is.Stamp.Line {
+	two := was.Is(peerreport.Leads) && was.Stamp.Line == is.Stamp.Line && was.Writers != p.conn.node() || is.Writers != p.conn.node()
+	if two && d.cluster.follows && is.Writers == p.conn.node() && d.cluster.stamp.Line == is.Stamp.Line {
 		d.setStamp(is.Stamp)
 	}
 	// The peer may be a new second Primary that does not know of the first one yet.
-	joins := !was.Is(standing.Leads) && d.leaders()&^p.conn.node() != 0 && d.place.stamp.Line == is.Stamp.Line
-	if !goesOn && !two && !joins || !is.Is(standing.Feeds) {
-		d.place.follows = false // We have to establish again that our disk has the Primary's data.
+	joins := !was.Is(peerreport.Leads) && d.leaders()&^p.conn.node() != 0 && d.cluster.stamp.Line == is.Stamp.Line
+	if !goesOn && !two && !joins || !is.Is(peerreport.Feeds) {
+		d.cluster.follows = false // We have to establish again that our disk has the Primary's data.
 	}
-	beside := d.place.leads && is.Writers&d.c.self() != 0 && (d.disk != state.UpToDate || is.Is(standing.Feeds))
+	beside := d.cluster.leads && is.Writers&d.c.self() != 0 && (d.disk != state.UpToDate || is.Is(peerreport.Feeds))
 	isNext := d.succeeds(is.Shown, d.shownOrOwn(), p.conn.peer) && !isDrawnByOther(is.Shown, d.shownOrOwn(), is.Writers, p.conn.peer)
-	if beside && (isNext || p.goesOnFromOurs(is.Shown)) || d.place.follows && isNext {
+	if beside && (isNext || p.goesOnFromOurs(is.Shown)) || d.cluster.follows && isNext {
 		p.followGeneration(is.Shown, uuid.Same(is.Gen, is.Shown))
 	}
 }
@@ -255,15 +255,15 @@ func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
 // followGeneration moves on to a generation that the peer has begun. onDisk says whether the peer's own disk
 // has that generation.
 func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
-	d, leader := p.dev, p.exchange().said
+	d, leader := p.dev, p.exchange().peerUUIDs
 	if !onDisk {
 		leader = nil
 	}
-	d.place.askedAt = d.c.now // Our followers have yet to store the generation, so their timeout starts again.
-	was := d.lineage.Follow(next, d.disk == state.UpToDate)
+	d.cluster.askedAt = d.c.now // Our followers have yet to store the generation, so their timeout starts again.
+	was := d.gens.Follow(next, d.disk == state.UpToDate)
 	if d.disk == state.UpToDate {
 		d.advance(next, leader)
-		if d.place.leads {
+		if d.cluster.leads {
 			d.showUntilStored(was)
 		}
 		d.c.expireDiscards()
@@ -273,7 +273,7 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 // showUntilStored makes a Primary report gen as the generation that its applications have seen, until its disk has
 // stored the next generation.
 func (d *Device) showUntilStored(gen uint64) {
-	if d.lineage.ShowUntilStored(gen) {
-		d.store.Sync(func(bool) { d.lineage.SuccessorStored(gen) })
+	if d.gens.ShowUntilStored(gen) {
+		d.store.Sync(func(bool) { d.gens.SuccessorStored(gen) })
 	}
 }

@@ -11,11 +11,11 @@ import (
 // noteIfLeftOut makes a generation due if the peer's disk has our generation and does not get our writes (rule
 // NewGeneration). A third node may have given it that generation, so none of our own states need have changed.
 func (p *PeerDevice) noteIfLeftOut() {
-	d, pl, w := p.dev, &p.dev.place, p.exchange()
-	answersWrites := pl.leads && !pl.awaitsFollowers && !d.lineage.IsBeginning()
+	d, cs, w := p.dev, &p.dev.cluster, p.exchange()
+	answersWrites := cs.leads && !cs.awaitsFollowers && !d.gens.IsBeginning()
 	isLeftOut := p.disk == state.Consistent || p.disk == state.Outdated
-	if answersWrites && isLeftOut && w.hasStanding && uuid.Same(w.heard.Gen, d.lineage.Exposed()) {
-		d.lineage.PeerLeftOut()
+	if answersWrites && isLeftOut && w.hasReport && uuid.Same(w.heard.Gen, d.gens.Exposed()) {
+		d.gens.PeerLeftOut()
 	}
 }
 
@@ -23,12 +23,12 @@ func (p *PeerDevice) noteIfLeftOut() {
 // one without getting those writes.
 func (d *Device) anyLacks() bool {
 	switch {
-	case !d.feedsAllPeers(), d.place.informant.IsSuperseded(d.lineage.Exposed()):
+	case !d.feedsAllPeers(), d.cluster.currentVoter.IsSuperseded(d.gens.Exposed()):
 		return true
 	case d.recorded():
 		return true // A snapshot that a node took of its disk while it was away must not look current.
 	}
-	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2 || d.isFirstDay(d.lineage.Current())
+	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2 || d.isDayZero(d.gens.Current())
 }
 
 // feedsAllPeers reports whether every peer is connected, and every peer's disk is known to get all writes. A client
@@ -48,13 +48,13 @@ func (d *Device) feedsAllPeers() bool {
 	return true
 }
 
-// beginWhileWhole begins a due generation of a volume with a record as soon as all peers are connected and their
+// beginWhileAllConnected begins a due generation of a volume with a record as soon as all peers are connected and their
 // disks get all writes. So a write to a healthy cluster need not wait for a new record. While a node is missing,
 // the generation is put off until the first write, because that node stays current for as long as nothing is
 // written.
-func (d *Device) beginWhileWhole() {
-	pl := &d.place
-	if d.lineage.IsDue() && d.recorded() && pl.leads && !pl.awaitsFollowers && !d.lineage.IsBeginning() && d.feedsAllPeers() {
+func (d *Device) beginWhileAllConnected() {
+	cs := &d.cluster
+	if d.gens.IsDue() && d.recorded() && cs.leads && !cs.awaitsFollowers && !d.gens.IsBeginning() && d.feedsAllPeers() {
 		d.beginGenerationIfDue()
 	}
 }
@@ -63,11 +63,11 @@ func (d *Device) beginWhileWhole() {
 // node has seen that generation, so a new generation that was due is no longer needed. Under quorum the new generation
 // stays due, because no voter knows of the administrator's.
 func (d *Device) storeGenerationOfAdmin(then func(ok bool)) {
-	c, gen, losses := d.c, d.lineage.Exposed(), d.c.cluster.losses
+	c, gen, losses := d.c, d.gens.Exposed(), d.c.cluster.losses
 	d.store.Sync(func(ok bool) {
-		unseen := c.neighbour() == nil && c.cluster.losses == losses && d.lineage.Exposed() == gen
-		if ok && unseen && c.isCluster() && !c.countsVotes() && d.place.leads {
-			d.lineage.AdminGenerationStored()
+		unseen := c.neighbour() == nil && c.cluster.losses == losses && d.gens.Exposed() == gen
+		if ok && unseen && c.isCluster() && !c.countsVotes() && d.cluster.leads {
+			d.gens.AdminGenerationStored()
 		}
 		then(ok)
 	})

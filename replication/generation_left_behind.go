@@ -17,26 +17,26 @@ import (
 
 // lacksLeftBehindAck reports whether a request that only the peer has done must not succeed yet, because our lost disk
 // could still look equal to the peer's.
-func (d *Device) lacksReport() bool {
+func (d *Device) lacksLeftBehindAck() bool {
 	p := d.onlyPeer()
 	return d.disk < state.Negotiating && p != nil && p.reportsLeavingBehind() && !p.hasLeftOursBehind
 }
 
 // leftBehindAckMayCome reports whether it is worth waiting for the ack: the peer is established with an UpToDate disk,
 // and no forced demotion is failing our requests.
-func (d *Device) reportMayCome() bool {
+func (d *Device) leftBehindAckMayCome() bool {
 	p := d.onlyPeer()
 	return p.established() && p.disk == state.UpToDate && !d.c.failIO
 }
 
 // holdForLeftBehindAck keeps a request unanswered until the ack has come, or can no longer come.
-func (d *Device) holdForReport(r *Request) {
+func (d *Device) holdForLeftBehindAck(r *Request) {
 	if r.hold {
 		return
 	}
 	r.hold = true
 	d.c.tl.push(r) // A flush that had nothing to wait for is not in the transfer log yet.
-	d.c.soon(0, func() bool { return !d.lacksReport() || !d.reportMayCome() }, d.c.releaseHeld)
+	d.c.soon(0, func() bool { return !d.lacksLeftBehindAck() || !d.leftBehindAckMayCome() }, d.c.releaseHeld)
 }
 
 // hearLeftBehindFlag takes the ack from the peer's P_STATE.
@@ -63,7 +63,7 @@ func (p *PeerDevice) servesDisklessPrimary() bool {
 // disk apart from its lost disk, if such a generation is needed.
 func (p *PeerDevice) isLeftBehind() bool {
 	d := p.dev
-	return p.servesDisklessPrimary() && !d.lineage.HoldsWrites() && (d.disk != state.UpToDate || !d.peerHasOurs())
+	return p.servesDisklessPrimary() && !d.gens.HoldsWrites() && (d.disk != state.UpToDate || !d.peerHasOurs())
 }
 
 // reportLeftBehind sends the acks that are due.

@@ -20,8 +20,8 @@ import (
 // generations returns a copy of all generations of the volume as one table.
 func (d *Device) generations() *uuid9.Table {
 	t := d.store.Table()
-	t.Self, t.Current, t.Exposed, t.Primary = int(d.c.cfg.NodeID), d.lineage.Current(), d.lineage.Exposed(), d.c.role == state.Primary
-	t.History[0], t.History[1] = d.lineage.History()[0], d.lineage.History()[1]
+	t.Self, t.Current, t.Exposed, t.Primary = int(d.c.cfg.NodeID), d.gens.Current(), d.gens.Exposed(), d.c.role == state.Primary
+	t.History[0], t.History[1] = d.gens.History()[0], d.gens.History()[1]
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			t.Peers[p.conn.peer].Bitmap = p.gen().Bitmap
@@ -32,12 +32,12 @@ func (d *Device) generations() *uuid9.Table {
 
 // setGenerations stores a changed table back into Device.gens and the superblock in memory. The caller must have the
 // superblock written.
-func (d *Device) keepGenerations(t *uuid9.Table) {
+func (d *Device) setGenerations(t *uuid9.Table) {
 	d.store.KeepTable(t)
-	if d.lineage.Current() != t.Current {
-		d.lineage.Expose(t.Exposed)
+	if d.gens.Current() != t.Current {
+		d.gens.Expose(t.Exposed)
 	}
-	d.lineage.Take(t.Current, [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 {
+	d.gens.Take(t.Current, [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 {
 		if peer < 0 {
 			return d.bitmapUUID(peer)
 		}
@@ -46,8 +46,8 @@ func (d *Device) keepGenerations(t *uuid9.Table) {
 }
 
 // uuidCluster returns what the rules of uuid9 need to know about the other nodes.
-func (d *Device) cluster() *uuid9.Cluster {
-	c := &uuid9.Cluster{Dagtag: d.c.nine.dagtag}
+func (d *Device) uuidCluster() *uuid9.Cluster {
+	c := &uuid9.Cluster{Dagtag: d.c.drbd9.dagtag}
 	for _, p := range d.peerDevices() {
 		if p == nil {
 			continue
@@ -75,7 +75,7 @@ func (p *PeerDevice) sendUUIDs110(extra uuid.Flags) {
 	u := p.buildUUIDs110(extra)
 	if extra&uuid.FlagSkipInitialSync != 0 {
 		// The peer adopts this generation without saying so.
-		p.exchange().said = &uuid9.Said{Current: u.Current, History: u.History}
+		p.exchange().peerUUIDs = &uuid9.Ancestry{Current: u.Current, History: u.History}
 	}
 	p.sendOn(wire.Data, wire.PUUIDs110).Packet.UUIDs110 = u
 }
@@ -83,7 +83,7 @@ func (p *PeerDevice) sendUUIDs110(extra uuid.Flags) {
 // sendExposed sends the generation that applications see.
 func (p *PeerDevice) sendExposed() {
 	k := &p.sendOn(wire.Data, wire.PCurrentUUID).Packet
-	k.UUID, k.Nodes = p.dev.lineage.Exposed(), ^uint64(0)
+	k.UUID, k.Nodes = p.dev.gens.Exposed(), ^uint64(0)
 	if p.dev.c.isCluster() {
 		k.Nodes = uint64(p.dev.weak())
 	}
@@ -101,7 +101,7 @@ func (p *PeerDevice) buildUUIDs110(extra uuid.Flags) *wire.UUIDs110 {
 			u.Bitmap[i] = r.Bitmap
 		}
 	}
-	if first, i := d.store.FirstDay(); first != 0 {
+	if first, i := d.store.DayZero(); first != 0 {
 		u.BitmapMask, u.Bitmap[i] = u.BitmapMask|1<<i, first
 		u.Flags |= wire.UUIDFlagHasUnalloc | uint64(i)<<wire.UUIDUnallocShift
 	}
@@ -110,7 +110,7 @@ func (p *PeerDevice) buildUUIDs110(extra uuid.Flags) *wire.UUIDs110 {
 		u.Bitmap[n.peer] = 0
 	}
 	if n.tellsOfUncountedBits() && u.DirtyBits == 0 && p.weight() > 0 {
-		u.Flags |= uint64(uuid9.BitsUntold)
+		u.Flags |= uint64(uuid9.BitsUnreported)
 	}
 	if d.c.resuming && d.crashed && !d.c.isCluster() { // The peer has yet to hear that we are Primary.
 		u.Flags |= wire.UUIDFlagPrimaryLostQuorum
@@ -129,25 +129,25 @@ func (p *PeerDevice) buildUUIDs110(extra uuid.Flags) *wire.UUIDs110 {
 	if t.Primary && !p.established() {
 		u.NodeMask = uint64(^(n.c.connectedNodes() | nodes.Of(t.Self)))
 	}
-	p.exchange().told = uuid9.Said{Current: u.Current, Bitmaps: u.Bitmap, History: u.History, Flags: uuid9.Flags(u.Flags)}
+	p.exchange().sentUUIDs = uuid9.Ancestry{Current: u.Current, Bitmaps: u.Bitmap, History: u.History, Flags: uuid9.Flags(u.Flags)}
 	return u
 }
 
 // hearOfOthers updates our bitmap UUIDs from the peer's. If the peer has our data and keeps no bitmap UUID
 // toward a node, we need none toward that node either.
 func (d *Device) hearOfOthers(p *PeerDevice) {
-	was := d.lineage.Save()
+	was := d.gens.Save()
 	t := d.generations()
-	t.Hear(int(p.conn.peer), p.exchange().said)
-	d.keepGenerations(t)
-	if d.lineage.Save() != was {
+	t.Hear(int(p.conn.peer), p.exchange().peerUUIDs)
+	d.setGenerations(t)
+	if d.gens.Save() != was {
 		d.store.Sync(nil)
 	}
 }
 
 // rememberAncestors adds to our history the generations of absent disks that a peer of our generation knows. The next
 // superblock write stores them.
-func (d *Device) rememberAncestors(said *uuid9.Said) {
+func (d *Device) rememberAncestors(said *uuid9.Ancestry) {
 	if !d.attached() {
 		return
 	}
@@ -162,16 +162,16 @@ func (c *Core) onUUIDs110(n *Connection, p *PeerDevice, ev *Event) error {
 		return errors.New("it is of no volume")
 	}
 	u := ev.Packet.UUIDs110
-	said := &uuid9.Said{Current: u.Current, Bitmaps: u.Bitmap, History: u.History, Flags: uuid9.Flags(u.Flags)}
+	said := &uuid9.Ancestry{Current: u.Current, Bitmaps: u.Bitmap, History: u.History, Flags: uuid9.Flags(u.Flags)}
 	as84 := uuid.Announced{Gen: said.Toward(int(c.cfg.NodeID)), DirtyBits: u.DirtyBits, Flags: uuid.Flags(u.Flags) & uuid.FlagsWire84}
 	p.generationsArrived(u, said, as84)
 	return nil
 }
 
 // hearGenerationsInPair follows the generations that the other node of a pair announces.
-func (p *PeerDevice) hearGenerationsInPair(u *wire.UUIDs110, said *uuid9.Said, as84 uuid.Announced) {
+func (p *PeerDevice) hearGenerationsInPair(u *wire.UUIDs110, said *uuid9.Ancestry, as84 uuid.Announced) {
 	d := p.dev
-	p.exchange().said, p.exchange().heard.Shown = said, u.Current
+	p.exchange().peerUUIDs, p.exchange().heard.Shown = said, u.Current
 	p.hear(as84)
 	if !p.established() || min(d.disk, p.disk) < state.Inconsistent { // A disk that is being attached must be compared first.
 		return
@@ -199,8 +199,8 @@ func (c *Core) onCurrentUUID(_ *Connection, p *PeerDevice, ev *Event) error {
 // then look equal to ours.
 func (p *PeerDevice) hearExposedInPair(gen uint64, weak nodes.Set) {
 	d, n := p.dev, p.conn
-	p.exchange().said, p.exchange().heard.Shown = nil, gen
-	isNew := !uuid.Same(gen, d.lineage.Current()) && !uuid.Same(gen, p.gen().Bitmap)
+	p.exchange().peerUUIDs, p.exchange().heard.Shown = nil, gen
+	isNew := !uuid.Same(gen, d.gens.Current()) && !uuid.Same(gen, p.gen().Bitmap)
 	if p.established() && n.role == state.Primary && d.disk == state.UpToDate && isNew {
 		d.followGeneration(p, gen, uint64(weak|n.node()))
 	}
@@ -210,12 +210,12 @@ func (p *PeerDevice) hearExposedInPair(gen uint64, weak nodes.Set) {
 // acknowledged before the generation is on stable storage.
 func (d *Device) followGeneration(p *PeerDevice, current uint64, weak uint64) {
 	if p.repl.IsTarget() || p.repl == state.Behind {
-		p.exchange().said.Current = current // This becomes our generation when the resync ends.
+		p.exchange().peerUUIDs.Current = current // This becomes our generation when the resync ends.
 		return
 	}
 	t := d.generations()
-	t.Receive(d.cluster(), current, nodes.Set(weak), d.disk == state.UpToDate, d.c.random)
-	d.keepGenerations(t)
+	t.Receive(d.uuidCluster(), current, nodes.Set(weak), d.disk == state.UpToDate, d.c.random)
+	d.setGenerations(t)
 	d.syncHeld(func(ok bool) {
 		if ok && p.conn.usable() {
 			p.sendUUIDs(0)
@@ -239,17 +239,17 @@ func (d *Device) nameGeneration() {
 		return
 	}
 	w := p.exchange()
-	if w.said == nil || d.kernelToldOver == w {
+	if w.peerUUIDs == nil || d.kernelToldOver == w {
 		return
 	}
 	// The peer's bitmap UUID may date from before the last resync, unless we have just connected.
 	again := d.kernelToldOver != nil
 	d.kernelToldOver = w
-	if again && w.said.Toward(int(d.c.cfg.NodeID)).Bitmap != 0 {
+	if again && w.peerUUIDs.Toward(int(d.c.cfg.NodeID)).Bitmap != 0 {
 		return
 	}
 	k := &p.sendOn(wire.Data, wire.PCurrentUUID).Packet
-	k.UUID, k.Nodes = lostdisk.Peers(d.lineage.Exposed())|1, ^uint64(p.conn.node())
+	k.UUID, k.Nodes = lostdisk.Peers(d.gens.Exposed())|1, ^uint64(p.conn.node())
 	if !d.usedDisk {
 		k.UUID = d.c.random() | 1 // Any disk that we attach later must count as older.
 	}

@@ -18,7 +18,7 @@ func besideKernel(t *testing.T) *rig {
 
 func TestKernelIsToldGeneration(t *testing.T) {
 	r := besideKernel(t)
-	old := r.d().lineage.Current()
+	old := r.d().gens.Current()
 	r.command(Command{Kind: CmdDetach, Force: true})
 	if k := r.last(wire.PCurrentUUID); k == nil || uuid.Same(k.UUID, old) || k.Nodes&3 != 1 {
 		t.Fatalf("after the disk of %016X went: %+v", old, k)

@@ -3,7 +3,7 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -18,7 +18,7 @@ import (
 func (p *PeerDevice) decideAsKernel(role state.Role) {
 	w := p.exchange()
 	disk, err := p.peerDiskOf(w.claimedDisk.To84())
-	if _, ok := p.kin(); !ok || err != nil || p.repl > state.Established {
+	if _, ok := p.relation(); !ok || err != nil || p.repl > state.Established {
 		return
 	}
 	switch p.handshakeOutcome(disk, role).Action {
@@ -27,7 +27,7 @@ func (p *PeerDevice) decideAsKernel(role state.Role) {
 	case uuid.BecomeTarget:
 		w.kernel.Decide(kernelpeer.FromPeer)
 	}
-	p.doubtOnMeeting()
+	p.suspectOnConnect()
 }
 
 // followKernelState follows a P_STATE of a kernel peer. meets is true for the first state of a connection. before and
@@ -49,9 +49,9 @@ func (p *PeerDevice) followKernelState(meets bool, before state.Disk, was state.
 		w.kernel.Decide(kernelpeer.ToPeer)
 	}
 	if before == state.Inconsistent && w.claimedDisk > before {
-		p.reviewDoubtAt(w.kernel.AwaitWordAgain(d.c.now))
+		p.reviewSuspicionAt(w.kernel.AwaitConfirmationAgain(d.c.now))
 	}
-	if w.claimedDisk == state.Inconsistent && before != w.claimedDisk && !uuid.Same(p.peerStanding().Gen, d.lineage.Current()) {
+	if w.claimedDisk == state.Inconsistent && before != w.claimedDisk && !uuid.Same(p.peerReport().Gen, d.gens.Current()) {
 		p.dirtyInSameGeneration = false // The disk gets our generation from some source, and all that it lacks with it.
 	}
 }
@@ -74,7 +74,7 @@ func (p *PeerDevice) hearKernel(u *wire.UUIDs110) {
 	if how == kernelpeer.AnswerFirst {
 		p.sendUUIDs(kernelpeer.FlagResync)
 	}
-	if how == kernelpeer.ByDisks || how != kernelpeer.NoComparison && !uuid.Same(w.told.Current, w.said.Current) {
+	if how == kernelpeer.ByDisks || how != kernelpeer.NoComparison && !uuid.Same(w.sentUUIDs.Current, w.peerUUIDs.Current) {
 		p.decideAsKernel(p.conn.role)
 	}
 }
@@ -85,7 +85,7 @@ func (p *PeerDevice) kernelShows(gen uint64, begun bool, weak nodes.Set) {
 	d, w := p.dev, p.exchange()
 	w.heard.Shown = gen
 	goesAlong := weak&d.c.self() == 0 || d.disk == state.Diskless && p.disk == state.UpToDate
-	if begun && p.conn.role == state.Primary && (d.place.follows || d.place.leads) && goesAlong && !uuid.Same(gen, d.shownOrOwn()) {
+	if begun && p.conn.role == state.Primary && (d.cluster.follows || d.cluster.leads) && goesAlong && !uuid.Same(gen, d.shownOrOwn()) {
 		p.followGeneration(gen, w.claimedDisk == state.UpToDate)
 		d.syncHeld(func(bool) {}) // The kernel does not wait for our superblock, so our answers must.
 	}
@@ -103,12 +103,12 @@ func (p *PeerDevice) followDiskless() {
 	isUnknown := was == 0 || uuid.Same(was, uuid.JustCreated)
 	switch from := d.source(); {
 	case d.disk == state.UpToDate:
-		if (!isPrimary || d.place.leads || d.place.follows) && (isUnknown || d.descent().Stems(was)) {
-			w.heard.Shown = d.lineage.Current()
+		if (!isPrimary || d.cluster.leads || d.cluster.follows) && (isUnknown || d.ancestry().DescendsFrom(was)) {
+			w.heard.Shown = d.gens.Current()
 		}
 	case isPrimary && from != nil && from.repl.Syncing():
-		source := from.peerStanding()
-		if source.Is(standing.Follows) && source.Writers&p.conn.node() != 0 && (isUnknown || from.exchange().said.Stems(was)) {
+		source := from.peerReport()
+		if source.Is(peerreport.Follows) && source.Writers&p.conn.node() != 0 && (isUnknown || from.exchange().peerUUIDs.DescendsFrom(was)) {
 			w.heard.Shown = source.Gen
 		}
 	}
@@ -139,7 +139,7 @@ func (c *Core) reportLostPrimaries() {
 // had no P_PEER_ACK, and notes that the other peers are to be told of the loss.
 func (n *Connection) noteLostWriter9() {
 	wrote := false
-	n.eachPeerDevice(func(p *PeerDevice) { wrote = wrote || p.dev.place.writers&n.node() != 0 && p.dev.attached() })
+	n.eachPeerDevice(func(p *PeerDevice) { wrote = wrote || p.dev.cluster.writers&n.node() != 0 && p.dev.attached() })
 	n.lostWriter()
 	for _, o := range n.c.connections() {
 		if o != nil && o != n && wrote && o.link.joined {
@@ -165,7 +165,7 @@ func (c *Core) onPeerDagtag(n *Connection, _ *PeerDevice, ev *Event) error {
 // reconcile compares how far we and a kernel peer of our generation got in the writes of a Primary that both have lost.
 func (p *PeerDevice) reconcile(ourDagtag, itsDagtag uint64) {
 	d, w := p.dev, p.exchange()
-	if p.repl != state.Established || min(d.disk, w.claimedDisk) < state.Consistent || w.said == nil || !uuid.Same(w.said.Current, d.lineage.Current()) {
+	if p.repl != state.Established || min(d.disk, w.claimedDisk) < state.Consistent || w.peerUUIDs == nil || !uuid.Same(w.peerUUIDs.Current, d.gens.Current()) {
 		return
 	}
 	equal := w.kernel.Reconcile(ourDagtag, itsDagtag)
@@ -190,7 +190,7 @@ func (p *PeerDevice) tellKernel() {
 	if !d.stateIsOnDisk() || d.disk == state.Attaching || d.disk == state.Negotiating {
 		return
 	}
-	if d.attached() && (p.descentIsNews() || p.stabilityIsNews() || p.bitsAreNews()) {
+	if d.attached() && (p.ancestryHasChanged() || p.stabilityHasChanged() || p.bitsHaveChanged()) {
 		p.sendUUIDs(0)
 	}
 	if kernelpeer.StateIsNews(w.word, p.word(uint8(p.repl))) {
@@ -207,17 +207,17 @@ func (p *PeerDevice) leadsAsKernel() bool { return p.conn.decidesResyncsItself()
 
 // stable reports whether no other node changes our data. This is DRBD's meaning of the word, and has nothing
 // to do with stable storage.
-func (d *Device) stable() bool { return d.c.role == state.Primary || d.place.writers == 0 }
+func (d *Device) stable() bool { return d.c.role == state.Primary || d.cluster.writers == 0 }
 
-// stabilityIsNews reports whether the result of stable differs from what we last told the peer.
-func (p *PeerDevice) stabilityIsNews() bool {
-	return p.dev.stable() != (p.exchange().told.Flags&wire.UUIDFlagStable != 0)
+// stabilityHasChanged reports whether the result of stable differs from what we last told the peer.
+func (p *PeerDevice) stabilityHasChanged() bool {
+	return p.dev.stable() != (p.exchange().sentUUIDs.Flags&wire.UUIDFlagStable != 0)
 }
 
-// bitsAreNews reports whether a kernel with a consistent disk has yet to hear that we have bits toward it, or that they
+// bitsHaveChanged reports whether a kernel with a consistent disk has yet to hear that we have bits toward it, or that they
 // are gone. A resync between us says that by itself.
-func (p *PeerDevice) bitsAreNews() bool {
-	isAtRest := p.isWholeKernel() && p.repl == state.Established && p.dev.disk > state.Inconsistent
+func (p *PeerDevice) bitsHaveChanged() bool {
+	isAtRest := p.isConsistentKernel() && p.repl == state.Established && p.dev.disk > state.Inconsistent
 	return isAtRest && p.exchange().kernel.BitsAreNews(p.announced(0).DirtyBits > 0)
 }
 
@@ -241,10 +241,10 @@ func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
 	willCompare := !p.established() || d.disk == state.Negotiating || p.exchange().claimedDisk == state.Negotiating
 	// The followers of a Primary drop their bits toward each other, so a disk that may differ must not begin to follow.
 	mayDiffer := p.conn.decidesResyncsItself() && p.gen().Bitmap == 0 && !p.ov.HasMarked()
-	isDoubted := p.dirtyInSameGeneration || mayDiffer && !d.place.follows
-	kernelpeer.Sender{Stable: d.stable(), Writers: d.place.writers, Weak: d.weak(),
-		BitsCount: willCompare && isDoubted && p.weight() > 0,
-		InUse:     d.place.leads || d.place.follows, Synchronous: p.conn.net.Protocol == ProtocolC}.Describe(u)
+	isSuspect := p.dirtyInSameGeneration || mayDiffer && !d.cluster.follows
+	kernelpeer.Sender{Stable: d.stable(), Writers: d.cluster.writers, Weak: d.weak(),
+		BitsCount: willCompare && isSuspect && p.weight() > 0,
+		InUse:     d.cluster.leads || d.cluster.follows, Synchronous: p.conn.net.Protocol == ProtocolC}.Describe(u)
 	if u.Flags&wire.UUIDFlagInconsistent != 0 && p.conn.decidesResyncsItself() {
 		u.Flags &^= wire.UUIDFlagCrashedPrimary // Under protocol A and B a kernel would choose our disk as the source.
 	}
@@ -260,16 +260,16 @@ func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
 // confirmDiskIsCurrent runs on a resuming Primary whose disk a fencing policy keeps Consistent. A kernel with an
 // UpToDate disk would overwrite ours. But if the kernel's disk has our generation and no writer, nobody has gone on
 // without us, as in verdictWithoutPrimary. The result is true if this call has shown our disk to be current.
-func (p *PeerDevice) learnThatDiskIsCurrent() bool {
+func (p *PeerDevice) confirmDiskIsCurrent() bool {
 	d, w := p.dev, p.exchange()
-	if !d.c.resuming || !p.conn.decidesResyncsItself() || d.disk != state.Consistent || d.place.knownCurrent || w.said == nil {
+	if !d.c.resuming || !p.conn.decidesResyncsItself() || d.disk != state.Consistent || d.cluster.knownCurrent || w.peerUUIDs == nil {
 		return false
 	}
 	disk, _ := state.DiskFrom84(w.connectState.Disk())
 	isAtRest := state.Role(w.connectState.Role()) == state.Secondary && w.heard.Writers&^d.c.self() == 0
-	d.place.knownCurrent = disk == state.UpToDate && isAtRest && uuid.Same(w.said.Current, d.lineage.Current())
+	d.cluster.knownCurrent = disk == state.UpToDate && isAtRest && uuid.Same(w.peerUUIDs.Current, d.gens.Current())
 	d.c.markRulesDue()
-	return d.place.knownCurrent
+	return d.cluster.knownCurrent
 }
 
 // awaitsKernel reports whether a kernel peer is about to resync our disk.
@@ -295,7 +295,7 @@ func (p *PeerDevice) askKernel() {
 func (p *PeerDevice) giveUpOffer() {
 	d, w := p.dev, p.exchange()
 	isNeededAsSource := d.disk == state.Inconsistent && d.source() == nil && w.claimedDisk == state.UpToDate
-	if w.kernel.Resync == kernelpeer.ToPeer && isNeededAsSource && uuid.Same(p.peerStanding().Gen, d.lineage.Current()) {
+	if w.kernel.Resync == kernelpeer.ToPeer && isNeededAsSource && uuid.Same(p.peerReport().Gen, d.gens.Current()) {
 		w.kernel.Decide(kernelpeer.NoResync)
 	}
 }
@@ -373,7 +373,7 @@ func (p *PeerDevice) tellExtent(e unit.Extent) {
 	same := p.conn.node()
 	// We may vouch for third nodes only while no other node writes. Bits that our own writes cause arrive
 	// after this packet, by P_PEER_ACK. Those of another Primary could arrive before it, and be cleared.
-	vouch := !p.repl.IsTarget() && d.disk == state.UpToDate && (d.place.writers|d.leaders())&^d.c.self() == 0
+	vouch := !p.repl.IsTarget() && d.disk == state.UpToDate && (d.cluster.writers|d.leaders())&^d.c.self() == 0
 	for q := range d.members() {
 		if vouch && q.bitmapIsComplete() && q.clean(from, n) {
 			same |= q.conn.node()
@@ -400,5 +400,5 @@ func (p *PeerDevice) bitmapIsComplete() bool {
 	}
 	kernel := &p.exchange().kernel
 	mayDiffer := p.dirtyInSameGeneration || kernel.HasBits() || kernel.Resync != kernelpeer.NoResync
-	return p.disk == state.UpToDate && !mayDiffer && uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
+	return p.disk == state.UpToDate && !mayDiffer && uuid.Same(p.peerReport().Gen, p.dev.gens.Current())
 }

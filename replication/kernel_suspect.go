@@ -13,8 +13,8 @@ import (
 // stand for a real difference (PeerDevice.dirtyInSameGeneration). Those bits are kept, and their blocks are copied.
 // Under protocol C both disks have all answered writes, so either may be the source.
 
-// isWholeKernel reports whether the peer is a connected kernel whose disk is consistent.
-func (p *PeerDevice) isWholeKernel() bool {
+// isConsistentKernel reports whether the peer is a connected kernel whose disk is consistent.
+func (p *PeerDevice) isConsistentKernel() bool {
 	return p.established() && p.conn.decidesResyncsItself() && p.exchange().claimedDisk > state.Inconsistent
 }
 
@@ -25,48 +25,48 @@ func (p *PeerDevice) isInconsistentKernel() bool {
 
 // isSuspectKernel reports whether the peer is a kernel with an UpToDate disk of our generation that may differ from
 // ours all the same.
-func (p *PeerDevice) isDoubtedKernel() bool {
-	return p.dirtyInSameGeneration && p.isWholeKernel() && p.disk == state.UpToDate && p.weight() > 0 &&
-		uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
+func (p *PeerDevice) isSuspectKernel() bool {
+	return p.dirtyInSameGeneration && p.isConsistentKernel() && p.disk == state.UpToDate && p.weight() > 0 &&
+		uuid.Same(p.peerReport().Gen, p.dev.gens.Current())
 }
 
 // resyncSuspectKernel asks a suspect kernel for a resync of the marked blocks, as invalidate and invalidate-remote do.
 // Below protocol level 120 that has to wait for the next connection; see kernelpeer.Sender. The blocks that a verify
 // has marked wait for an administrator to choose their direction.
-func (p *PeerDevice) settleDoubt() {
+func (p *PeerDevice) resyncSuspectKernel() {
 	d, c, w := p.dev, p.dev.c, p.exchange()
 	isIdle := p.repl == state.Established && !w.offer.Received && !p.recv.active
-	if !p.isDoubtedKernel() || !isIdle || d.disk != state.UpToDate || p.ov.HasMarked() || !p.conn.invalidatesByBitmap() {
+	if !p.isSuspectKernel() || !isIdle || d.disk != state.UpToDate || p.ov.HasMarked() || !p.conn.invalidatesByBitmap() {
 		return
 	}
-	direction := w.kernel.Remedy(p.between(), c.now)
+	direction := w.kernel.Remedy(p.directionFacts(), c.now)
 	if direction == kernelpeer.NoResync {
 		return
 	}
 	w.kernel.BeginAsking(direction)
 	p.agreeOnResync(direction == kernelpeer.ToPeer, true, func() {}, func(rv state.RV) {
-		p.reviewDoubtAt(w.kernel.EndAsking(rv.OK(), c.now))
+		p.reviewSuspicionAt(w.kernel.EndAsking(rv.OK(), c.now))
 	})
 }
 
 // isSuspectResyncObsolete reports whether resyncSuspectKernel has asked for a resync that it would not ask for now. The
 // suspicion may have ended while the request waited, or the target may have been promoted.
-func (p *PeerDevice) isRemedyObsolete() bool {
+func (p *PeerDevice) isSuspectResyncObsolete() bool {
 	asked := p.exchange().kernel.Asked()
 	if asked == kernelpeer.NoResync {
 		return false
 	}
-	return !p.isDoubtedKernel() || p.exchange().kernel.DirectionBetween(p.between(), p.dev.c.now) != asked
+	return !p.isSuspectKernel() || p.exchange().kernel.DirectionBetween(p.directionFacts(), p.dev.c.now) != asked
 }
 
 // directionFacts collects what decides the direction of a resync with a suspect kernel.
-func (p *PeerDevice) between() *kernelpeer.Between {
-	return &kernelpeer.Between{Mine: p.ourStanding(), Theirs: p.peerStanding(), PeerIsLower: p.conn.peer < p.dev.c.cfg.NodeID}
+func (p *PeerDevice) directionFacts() *kernelpeer.Between {
+	return &kernelpeer.Between{Mine: p.ourReport(), Theirs: p.peerReport(), PeerIsLower: p.conn.peer < p.dev.c.cfg.NodeID}
 }
 
 // reviewSuspicionAt makes the cluster's rules due when a wait for the kernel ends, or is replaced by another one. A
 // time of 0 means that there is no wait.
-func (p *PeerDevice) reviewDoubtAt(at int64) {
+func (p *PeerDevice) reviewSuspicionAt(at int64) {
 	if c, kernel := p.dev.c, &p.exchange().kernel; at != 0 {
 		c.whenOrAt(at, func() bool { return !kernel.WaitsUntil(at) }, c.markRulesDue)
 	}
@@ -75,35 +75,35 @@ func (p *PeerDevice) reviewDoubtAt(at int64) {
 // suspectOnConnect is called when we compare generations with a kernel. It makes the kernel's disk suspect if that has
 // reached our generation while we were disconnected, and we have bits toward it. The generation then says nothing about
 // writes that only one of the two disks has.
-func (p *PeerDevice) doubtOnMeeting() {
-	said := p.exchange().said
-	if p.weight() > 0 && said.Flags&wire.UUIDFlagInconsistent == 0 && uuid.Same(said.Current, p.dev.lineage.Current()) {
+func (p *PeerDevice) suspectOnConnect() {
+	said := p.exchange().peerUUIDs
+	if p.weight() > 0 && said.Flags&wire.UUIDFlagInconsistent == 0 && uuid.Same(said.Current, p.dev.gens.Current()) {
 		p.dirtyInSameGeneration = true
 	}
 }
 
 // suspectThirdNodes decides which other kernels are suspect at the end of a resync from this peer. Our bits toward them
 // stand for the blocks that the resync has written. It must be called before our disk takes the peer's generation.
-func (p *PeerDevice) doubtThirdNodes() {
+func (p *PeerDevice) suspectThirdNodes() {
 	d, w := p.dev, p.exchange()
-	end := kernelpeer.ResyncEnd{InOneGeneration: uuid.Same(d.lineage.Current(), w.said.Current),
-		SourceIsKernel: p.conn.needsExtentReports(), ThirdWrites: d.place.writers&^p.conn.node() != 0}
+	end := kernelpeer.ResyncEnd{InOneGeneration: uuid.Same(d.gens.Current(), w.peerUUIDs.Current),
+		SourceIsKernel: p.conn.needsExtentReports(), ThirdWrites: d.cluster.writers&^p.conn.node() != 0}
 	for _, q := range d.peerDevices() {
 		if q == nil {
 			continue
 		}
-		suspicion := kernelpeer.NoDoubt
-		if q != p && (q.isWholeKernel() || q.isInconsistentKernel()) {
-			suspicion = w.kernel.DoubtAfter(end, kernelpeer.Third{
-				WasDoubted: q.isDoubtedKernel() && !q.exchange().kernel.IsLeftToSource(),
-				IsBehind:   q.isWholeKernel() && q.disk != state.UpToDate,
-				IsTarget:   q.isInconsistentKernel(),
+		suspicion := kernelpeer.NoSuspicion
+		if q != p && (q.isConsistentKernel() || q.isInconsistentKernel()) {
+			suspicion = w.kernel.SuspicionAfter(end, kernelpeer.Third{
+				WasSuspected: q.isSuspectKernel() && !q.exchange().kernel.IsLeftToSource(),
+				IsBehind:     q.isConsistentKernel() && q.disk != state.UpToDate,
+				IsTarget:     q.isInconsistentKernel(),
 			})
 			q.exchange().kernel.ForgetSource()
 		}
-		q.dirtyInSameGeneration = suspicion != kernelpeer.NoDoubt
-		if suspicion == kernelpeer.DoubtUnlessNamed || suspicion == kernelpeer.DoubtForAWhile {
-			q.reviewDoubtAt(q.exchange().kernel.AwaitWord(suspicion, p.conn.peer, d.c.now))
+		q.dirtyInSameGeneration = suspicion != kernelpeer.NoSuspicion
+		if suspicion == kernelpeer.SuspectUnlessNamed || suspicion == kernelpeer.SuspectForAWhile {
+			q.reviewSuspicionAt(q.exchange().kernel.AwaitConfirmation(suspicion, p.conn.peer, d.c.now))
 		}
 	}
 	p.trustNamedNodes()
@@ -127,7 +127,7 @@ func (c *Core) onPeersInSync(_ *Connection, p *PeerDevice, ev *Event) error {
 func (p *PeerDevice) trustNamedNodes() {
 	c := p.dev.c
 	for q := range p.dev.members() {
-		if q.exchange().kernel.AwaitsWordOf(p.conn.peer, q.isInconsistentKernel(), c.now) && p.exchange().kernel.HasNamed(q.conn.peer) {
+		if q.exchange().kernel.AwaitsConfirmationFrom(p.conn.peer, q.isInconsistentKernel(), c.now) && p.exchange().kernel.HasNamed(q.conn.peer) {
 			q.dirtyInSameGeneration = false
 			c.markRulesDue()
 		}
@@ -160,22 +160,22 @@ func (p *PeerDevice) trustFollower() {
 	if !p.conn.decidesResyncsItself() {
 		return
 	}
-	patience := int64(p.conn.net.PingInt)*1e9 + 2*int64(p.conn.net.PingTimeo)*1e8
-	hasEnded, until := kernel.NoteFollowing(p.isDoubtedKernel() && p.followsOurPrimary(), c.now, patience)
+	timeout := int64(p.conn.net.PingInt)*1e9 + 2*int64(p.conn.net.PingTimeo)*1e8
+	hasEnded, until := kernel.NoteFollowing(p.isSuspectKernel() && p.followsOurPrimary(), c.now, timeout)
 	if hasEnded {
 		p.dirtyInSameGeneration = false
 	}
-	p.reviewDoubtAt(until)
+	p.reviewSuspicionAt(until)
 }
 
 // followsOurPrimary reports whether we follow a third node that is Primary with an UpToDate disk and is not suspect
 // itself, and the peer names that node as its only writer.
 func (p *PeerDevice) followsOurPrimary() bool {
 	leader := p.dev.directLeader()
-	if !p.dev.place.follows || leader == nil || leader == p {
+	if !p.dev.cluster.follows || leader == nil || leader == p {
 		return false
 	}
-	return !leader.isDoubtedKernel() && p.exchange().heard.Writers == leader.conn.node()
+	return !leader.isSuspectKernel() && p.exchange().heard.Writers == leader.conn.node()
 }
 
 // noteKernelJoins is called when a kernel's disk connects or is being synchronised. The disk may miss the writes that

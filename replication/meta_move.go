@@ -21,7 +21,7 @@ func (d *Device) moveMeta(k *Capacity, size func() unit.Sector, dds uint16, then
 			thaw()
 			then(ok, change)
 		}
-		if s.IsApart() {
+		if s.IsExternal() {
 			s.FlushData(nil) // The old activity log still covers writes that are in the data device's cache.
 		}
 		s.WhenIdle(func(ok bool) {
@@ -31,22 +31,22 @@ func (d *Device) moveMeta(k *Capacity, size func() unit.Sector, dds uint16, then
 				return
 			}
 			d.maxSize = k.MaxSize
-			d.switchPlace(k, store.Resize{From: d.size, To: size(), IsClean: dds&wire.DDSFNoResync != 0}, end)
+			d.switchLayout(k, store.Resize{From: d.size, To: size(), IsClean: dds&wire.DDSFNoResync != 0}, end)
 		})
 	})
 }
 
-// switchPlace does the move of the meta data. It is called when no meta-data I/O is in flight.
-func (d *Device) switchPlace(k *Capacity, r store.Resize, end func(ok bool, change sizeChange)) {
+// switchLayout does the move of the meta data. It is called when no meta-data I/O is in flight.
+func (d *Device) switchLayout(k *Capacity, r store.Resize, end func(ok bool, change sizeChange)) {
 	change := sizeUnchanged
 	if r.To > r.From {
 		change = sizeGrew
 	} else if r.To < r.From {
 		change = sizeShrunk
 	}
-	d.store.SwitchPlace(store.Place{Layout: k.Layout, Ring: k.Ring, Spare: k.Spare, LogExtents: d.logExtents()}, r)
+	d.store.SwitchLocation(store.Location{Layout: k.Layout, Ring: k.Ring, Spare: k.Spare, LogExtents: d.logExtents()}, r)
 	d.updateFlags()
-	d.store.FillPlace(func(ok bool) {
+	d.store.FillLocation(func(ok bool) {
 		if !ok {
 			end(false, sizeUnchanged)
 			return

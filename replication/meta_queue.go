@@ -62,7 +62,7 @@ func (d *Device) carryOut(todo *store.Todo) {
 	case !todo.OK:
 		d.metaError()
 	case todo.Ended == store.Transaction:
-		d.tellTallySoon()
+		d.sendALSeqSoon()
 		d.alCommitted()
 	case todo.Ended == store.Superblock:
 		c.markRulesDue()
@@ -77,10 +77,10 @@ func (d *Device) carryOut(todo *store.Todo) {
 // onMetaDone handles the completion of a meta-data write.
 func (c *Core) onMetaDone(ev *Event) {
 	d := c.device(uint16(ev.ID.index()))
-	if !d.store.IsApart() || int(d.local) == d.watch.lookReads { // Progress of an external meta disk says nothing about the data disk.
+	if !d.store.IsExternal() || int(d.local) == d.watch.comparisonReads { // Progress of an external meta disk says nothing about the data disk.
 		d.watch.completions++
 	}
-	flushedData := d.store.IsWritingDurably() && d.conf.MDFlushes && !d.store.IsApart()
+	flushedData := d.store.IsWritingDurably() && d.conf.MDFlushes && !d.store.IsExternal()
 	if ev.Errno != 0 && ev.Errno != errNoSpace && flushedData { // ENOSPC fails the write, not its flush.
 		d.flushResult(ev.Errno)
 	}

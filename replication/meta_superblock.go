@@ -22,14 +22,14 @@ func (d *Device) updateFlags() {
 	c := d.c
 	isPrimary := c.role == state.Primary && !c.hasHandedOver
 	st := store.State{Disk: d.disk, Crashed: d.crashed, Unlogged: !d.conf.ALUpdates, IsWritten: isPrimary}
-	if d.disk > state.Outdated && c.pledgedOutdated() {
+	if d.disk > state.Outdated && c.hasPreparedOutdate() {
 		st.Disk = state.Outdated
 	}
 	if c.isCluster() || d.store.Version() == md.V09 { // DRBD 9 knows a crashed Primary only by this flag.
 		st.Crashed = st.Crashed || isPrimary
 	}
 	if c.isCluster() { // In a cluster, a Secondary that gets writes sets PRIMARY_IND too.
-		st.IsWritten = st.IsWritten || d.place.writers != 0
+		st.IsWritten = st.IsWritten || d.cluster.writers != 0
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil {
@@ -55,7 +55,7 @@ func (p *PeerDevice) updateFlags() {
 	st := store.PeerState{IsConnected: p.established(), IsOutdated: p.disk >= state.Inconsistent && p.disk <= state.Outdated,
 		IsFenced: p.conn.net.Fencing != FPDontCare, HasDisk: p.disk >= state.Inconsistent && p.disk != state.DUnknown}
 	if p.dev.c.isCluster() {
-		st.IsOutdated = p.excused && !p.conn.usable() // A peer that is connecting may be UpToDate soon.
+		st.IsOutdated = p.excluded && !p.conn.usable() // A peer that is connecting may be UpToDate soon.
 	}
 	if p.conn.obeysPairRule() {
 		st.IsOutdated = p.covered && !p.conn.usable()
@@ -71,14 +71,14 @@ func (d *Device) ancestors() []uint64 {
 
 // storedGenerations returns the generations of the volume that go into the superblock.
 func (d *Device) storedGenerations() store.Generations {
-	g := store.Generations{Current: d.lineage.Current(), History: d.lineage.History()}
+	g := store.Generations{Current: d.gens.Current(), History: d.gens.History()}
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			g.Nodes, g.Bitmaps[p.conn.peer] = g.Nodes|p.conn.node(), p.gen().Bitmap
 		}
 	}
 	if d.genPeer >= 0 {
-		g.Nodes, g.Bitmaps[d.genPeer] = g.Nodes|nodes.Of(d.genPeer), d.lineage.Toward(-1).Bitmap
+		g.Nodes, g.Bitmaps[d.genPeer] = g.Nodes|nodes.Of(d.genPeer), d.gens.Toward(-1).Bitmap
 	}
 	return g
 }
@@ -89,8 +89,8 @@ func (d *Device) fillSuper() {
 	d.store.TakeGenerations(&gens)
 }
 
-// isFirstDay reports whether gen is the generation of day 0.
-func (d *Device) isFirstDay(gen uint64) bool {
-	first, _ := d.store.FirstDay()
+// isDayZero reports whether gen is the generation of day 0.
+func (d *Device) isDayZero(gen uint64) bool {
+	first, _ := d.store.DayZero()
 	return first != 0 && uuid.Same(first, gen)
 }

@@ -229,5 +229,5 @@ type Config struct {
 	// LocalFlush makes a flush return as soon as it is done on this node, as in DRBD. If the Primary is then
 	// lost for good and its peer loses power, the peer may lack flushed writes.
 	LocalFlush bool
-	Seen       *Seen // Counts the core's decisions, if it is not nil.
+	Coverage   *Coverage // Counts the core's decisions, if it is not nil.
 }

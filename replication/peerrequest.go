@@ -13,7 +13,7 @@ import (
 // This file defines a request that is done for a peer, and the pool that such requests come from.
 
 // digest is the hash of a block, kept until it is compared with another one.
-type checksum struct {
+type digest struct {
 	n uint8
 	b [wire.MaxDigest]byte
 }
@@ -32,7 +32,7 @@ const (
 	prOVCompare               // VerifyS: the digest has arrived, and our own block is being read.
 	prOVRead                  // VerifyT: a block is being read for its digest.
 	prOVResult                // VerifyT: the digest was sent, and we wait for the result.
-	prLook                    // A read for a peer's comparison. Its flags are those of the P_COMPARE.
+	prCompare                 // A read for a peer's comparison. Its flags are those of the P_COMPARE.
 )
 
 // maxPeerRequests limits how many requests of peers may be in flight. Their data streams are paused before
@@ -45,39 +45,39 @@ const peerReqReserve = 1024
 
 // peerReq is one operation that is done for a peer. Mirrors struct drbd_peer_request.
 type peerReq struct {
-	idx       uint32
-	gen       uint32
-	p         *PeerDevice
-	life      *transfer.Life // The resync that has asked for the block, or the verify that it belongs to. Otherwise nil.
-	kind      prKind
-	op        Op
-	proof     proof // For a verify; see resync_crc.go.
-	used      bool
-	orphan    bool // The request's connection has ended.
-	sent      bool // The request's answer has been handed to the link.
-	active    bool // The request's range is in dev.active, under the handle iv.
-	csum      bool // It is a resync request of the peer that came with a checksum.
-	thin      bool // It is a resync request of the peer that may be answered by P_RS_DEALLOCATED.
-	kept      bool // It is a resync request for a block that the target keeps; see verify_findings.go.
-	isOffer   bool // It is a resync request by which the target offers its own copy; see resync_stored_sum.go.
-	mapFirst  bool // A thin request for which the map of holes is asked before the range is read.
-	held      bool // It is a resync request that waits in favour of the applications; see pace.
-	overtaken bool // A later write has made its data worthless.
-	wantAL    bool
-	listed    int // Its index in Connection.got. This is only a hint, because the list may have moved.
-	inAL      bool
-	flags     uint32 // dp_flags
-	sector    unit.Sector
-	bytes     uint32
-	id        uint64 // The block_id to echo in the answer.
-	dagtag    uint64 // The dagtag of a write that other nodes get too, or 0.
-	guessed   uint64 // For a resync request of ours: see DiskIO.Guessed.
-	epoch     uint32 // The serial number of its receive epoch.
-	askedAt   int64  // When we made this request of a resync or verify, Event.Now.
-	buf       BufID
-	ticket    actlog.Ticket
-	iv        int32
-	next      int32 // The next request that waits.
+	idx        uint32
+	gen        uint32
+	p          *PeerDevice
+	lifetime   *transfer.Lifetime // The resync that has asked for the block, or the verify that it belongs to. Otherwise nil.
+	kind       prKind
+	op         Op
+	proof      proof // For a verify; see resync_crc.go.
+	used       bool
+	orphan     bool // The request's connection has ended.
+	sent       bool // The request's answer has been handed to the link.
+	active     bool // The request's range is in dev.active, under the handle iv.
+	csum       bool // It is a resync request of the peer that came with a checksum.
+	thin       bool // It is a resync request of the peer that may be answered by P_RS_DEALLOCATED.
+	kept       bool // It is a resync request for a block that the target keeps; see verify_findings.go.
+	isOffer    bool // It is a resync request by which the target offers its own copy; see resync_stored_sum.go.
+	mapFirst   bool // A thin request for which the map of holes is asked before the range is read.
+	held       bool // It is a resync request that waits in favour of the applications; see pace.
+	overtaken  bool // A later write has made its data worthless.
+	wantAL     bool
+	listed     int // Its index in Connection.got. This is only a hint, because the list may have moved.
+	inAL       bool
+	flags      uint32 // dp_flags
+	sector     unit.Sector
+	bytes      uint32
+	id         uint64 // The block_id to echo in the answer.
+	dagtag     uint64 // The dagtag of a write that other nodes get too, or 0.
+	crashDirty uint64 // For a resync request of ours: see DiskIO.Guessed.
+	epoch      uint32 // The serial number of its receive epoch.
+	askedAt    int64  // When we made this request of a resync or verify, Event.Now.
+	buf        BufID
+	ticket     actlog.Ticket
+	iv         int32
+	next       int32 // The next request that waits.
 
 	rewritten bool // The block was written meanwhile, so a comparison of checksums may be out of date.
 }
@@ -89,12 +89,12 @@ func (r *peerReq) end() unit.Sector { return r.sector + r.sectors() }
 func (r *peerReq) span() transfer.Span { return transfer.Span{From: r.sector, End: r.end()} }
 
 // isStale reports whether the answer to a request of a resync or a verify no longer counts, and must clear no bit.
-func (r *peerReq) isStale() bool { return r.overtaken || r.life.HasEnded() }
+func (r *peerReq) isStale() bool { return r.overtaken || r.lifetime.HasEnded() }
 
 // peerReqPool holds the peer requests of a resource. Like requestPool it allocates them in slabs.
 type peerReqPool struct {
 	reqs       []*peerReq // All requests that have ever been used.
-	sums       []checksum // The digest of each request, by its index. Allocated at the first use.
+	digests    []digest   // The digest of each request, by its index. Allocated at the first use.
 	free       []uint32
 	slab       []peerReq // Requests that are allocated and have never been used.
 	head, tail int32     // The list of waiting requests, in the order of their arrival.
@@ -196,16 +196,16 @@ func (q *peerReqPool) push(r *peerReq) {
 	q.tail = int32(r.idx)
 }
 
-func (s *checksum) bytes() []byte { return s.b[:s.n] }
+func (s *digest) bytes() []byte { return s.b[:s.n] }
 
-func (s *checksum) is(sum []byte) bool { return s.n > 0 && bytes.Equal(s.b[:s.n], sum) }
+func (s *digest) is(sum []byte) bool { return s.n > 0 && bytes.Equal(s.b[:s.n], sum) }
 
 // keep stores a digest for the request r.
 func (q *peerReqPool) keep(r *peerReq, sum []byte) {
-	if q.sums == nil {
-		q.sums = make([]checksum, maxPeerRequests)
+	if q.digests == nil {
+		q.digests = make([]digest, maxPeerRequests)
 	}
-	s := &q.sums[r.idx]
+	s := &q.digests[r.idx]
 	s.n = uint8(copy(s.b[:], sum))
 }
 

@@ -195,7 +195,7 @@ func TestGenerationPerPeer(t *testing.T) {
 		r := withPeers(t, n, nil)
 		var since []uint64
 		for i := range n {
-			was := r.d().lineage.Current()
+			was := r.d().gens.Current()
 			r.step(Event{Kind: EvConnDown, Conn: ConnIndex(i), Down: DownNetwork, Why: "test"})
 			r.write(uint16(i))
 			for k := i + 1; k < n; k++ {
@@ -204,7 +204,7 @@ func TestGenerationPerPeer(t *testing.T) {
 			if !r.completed(uint16(i)) || r.errnoOf(uint16(i)) != 0 {
 				t.Fatalf("%d peers: write %d: completed %v", n, i, r.completed(uint16(i)))
 			}
-			if r.d().lineage.Current() == was {
+			if r.d().gens.Current() == was {
 				t.Fatalf("%d peers: no new generation when peer %d went", n, i)
 			}
 			since = append(since, was)

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/urbd/urbd/replication/internal/cluster"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -26,8 +26,8 @@ import (
 // keeps the tie-breaker itself from using that disk.
 
 // currentVoter is what a volume remembers of the generations that were in use.
-type informant struct {
-	cluster.Informant
+type currentVoter struct {
+	cluster.CurrentVoter
 
 	// relaying is true while we wait for our peers to hear of Newest on behalf of a Primary without a
 	// disk. Such a Primary may have its quorum from us, without reaching the nodes that give us ours.
@@ -42,50 +42,50 @@ type informant struct {
 // givesWay reports whether an administrator or a policy has given up the peer's generation for ours.
 func (p *PeerDevice) givesWay() bool {
 	w := p.exchange()
-	return w.ruledKin == uuid9.Newer && !w.losesUnasked && uuid.Same(w.losingGeneration, w.heard.Gen)
+	return w.resolvedRelation == uuid9.Newer && !w.losesUnasked && uuid.Same(w.losingGeneration, w.heard.Gen)
 }
 
 // prevails reports whether an administrator or a policy has given up our generation for the peer's.
 func (p *PeerDevice) prevails() bool {
 	w := p.exchange()
-	return w.ruledKin == uuid9.Older && !w.losesUnasked && uuid.Same(w.losingGeneration, p.dev.lineage.Current())
+	return w.resolvedRelation == uuid9.Older && !w.losesUnasked && uuid.Same(w.losingGeneration, p.dev.gens.Current())
 }
 
 // rememberSettled remembers gen as the newest generation. It is settled, which means stable on all followers of the
 // Primary with the given node-id.
 func (d *Device) rememberSettled(gen uint64, primary uint8) {
-	w := &d.place.informant
+	w := &d.cluster.currentVoter
 	if w.IsNewest(gen) || w.IsSuperseded(gen) || primary != d.c.cfg.NodeID && d.isDeadEnd(gen) {
 		return
 	}
-	descent := d.descentOf(gen)
-	if descent == nil {
-		descent = &uuid9.Said{Current: gen}
+	ancestry := d.ancestryOf(gen)
+	if ancestry == nil {
+		ancestry = &uuid9.Ancestry{Current: gen}
 		if w.Newest != nil && d.succeeds(gen, w.Newest.Current, primary) {
-			descent = w.Newest.Then(gen)
+			ancestry = w.Newest.Then(gen)
 		}
 	}
-	w.Newest = descent
+	w.Newest = ancestry
 	d.c.markRulesDue()
 }
 
-// descentOf returns the ancestors of gen as our disk or a peer's disk names them, or nil if no disk
+// ancestryOf returns the ancestors of gen as our disk or a peer's disk names them, or nil if no disk
 // within reach is in that generation. It prefers a disk that is not Inconsistent, because a disk in its
 // first resync has the generation of its source without the ancestors.
-func (d *Device) descentOf(gen uint64) *uuid9.Said {
-	var fallback *uuid9.Said
-	if d.attached() && uuid.Same(d.lineage.Current(), gen) {
+func (d *Device) ancestryOf(gen uint64) *uuid9.Ancestry {
+	var fallback *uuid9.Ancestry
+	if d.attached() && uuid.Same(d.gens.Current(), gen) {
 		if d.disk != state.Inconsistent {
-			return d.descent()
+			return d.ancestry()
 		}
-		fallback = d.descent()
+		fallback = d.ancestry()
 	}
 	for p := range d.members() {
-		if w := p.exchange(); w.said != nil && w.claimedDisk >= state.Inconsistent && uuid.Same(w.said.Current, gen) {
+		if w := p.exchange(); w.peerUUIDs != nil && w.claimedDisk >= state.Inconsistent && uuid.Same(w.peerUUIDs.Current, gen) {
 			if w.claimedDisk != state.Inconsistent {
-				return w.said
+				return w.peerUUIDs
 			}
-			fallback = cmp.Or(fallback, w.said)
+			fallback = cmp.Or(fallback, w.peerUUIDs)
 		}
 	}
 	return fallback
@@ -94,11 +94,11 @@ func (d *Device) descentOf(gen uint64) *uuid9.Said {
 // rememberPeersData remembers the settled generation that a peer's status report names. It runs before we echo that
 // report, so the echo tells the peer that we know the generation.
 func (p *PeerDevice) rememberPeersData() {
-	d, w, heard := p.dev, &p.dev.place.informant, &p.exchange().heard
-	if !p.established() || !heard.Is(standing.Settled) || p.givesWay() {
+	d, w, heard := p.dev, &p.dev.cluster.currentVoter, &p.exchange().heard
+	if !p.established() || !heard.Is(peerreport.Settled) || p.givesWay() {
 		return
 	}
-	if said := p.exchange().said; !heard.Is(standing.Leads) {
+	if said := p.exchange().peerUUIDs; !heard.Is(peerreport.Leads) {
 		if said != nil && uuid.Same(said.Current, heard.Gen) && w.ContinuesIn(said) {
 			w.Newest = said
 		}
@@ -116,28 +116,28 @@ func (p *PeerDevice) rememberPeersData() {
 // rememberOwnData notes the generation that our applications use as soon as it is settled, and ends a
 // relay that all peers have answered.
 func (d *Device) rememberOwnData() {
-	pl := &d.place
-	if pl.informant.relaying && !d.anyMember((*PeerDevice).silent) && !d.awaitsStoredInformants() {
-		pl.informant.relaying = false
+	cs := &d.cluster
+	if cs.currentVoter.relaying && !d.anyMember((*PeerDevice).silent) && !d.awaitsStoredCurrentVoters() {
+		cs.currentVoter.relaying = false
 	}
-	if pl.informant.overtaken != d.overtaken() {
+	if cs.currentVoter.overtaken != d.overtaken() {
 		d.c.followQuorum()
 	}
-	if pl.leads && !pl.awaitsFollowers && !pl.informant.IsNewest(d.lineage.Exposed()) && d.mayGoOnAlone() && d.generationIsStable() {
-		d.rememberSettled(d.lineage.Exposed(), d.c.cfg.NodeID)
+	if cs.leads && !cs.awaitsFollowers && !cs.currentVoter.IsNewest(d.gens.Exposed()) && d.mayGoOnAlone() && d.generationIsStable() {
+		d.rememberSettled(d.gens.Exposed(), d.c.cfg.NodeID)
 	}
 }
 
 // rememberLeavingDisk remembers the generation of a good disk that we give up while no node writes.
 func (d *Device) rememberLeavingDisk() {
-	if !d.store.IsOpen() || d.c.inUse() || d.place.writers != 0 {
+	if !d.store.IsOpen() || d.c.inUse() || d.cluster.writers != 0 {
 		return // While there is a Primary, the Primary says which generation is settled.
 	}
-	if _, stored, _ := d.store.LastStored(); d.disk == state.Failed && !uuid.Same(stored, d.lineage.Current()) {
+	if _, stored, _ := d.store.LastStored(); d.disk == state.Failed && !uuid.Same(stored, d.gens.Current()) {
 		return // No disk may ever have stored this generation. If we remembered it, we would refuse all current disks.
 	}
-	if descent := d.descent(); d.place.informant.ContinuesIn(descent) {
-		d.place.informant.Newest = descent
+	if ancestry := d.ancestry(); d.cluster.currentVoter.ContinuesIn(ancestry) {
+		d.cluster.currentVoter.Newest = ancestry
 	}
 }
 
@@ -145,10 +145,10 @@ func (d *Device) rememberLeavingDisk() {
 func (p *PeerDevice) supersededGeneration() uint64 {
 	heard := &p.exchange().heard
 	gen := heard.Gen
-	if heard.Is(standing.Leads) {
+	if heard.Is(peerreport.Leads) {
 		gen = heard.Shown
 	}
-	if p.dev.place.informant.IsSuperseded(gen) || heard.Is(standing.Leads) && p.dev.isDeadEnd(gen) {
+	if p.dev.cluster.currentVoter.IsSuperseded(gen) || heard.Is(peerreport.Leads) && p.dev.isDeadEnd(gen) {
 		return gen
 	}
 	return 0
@@ -165,54 +165,56 @@ func (d *Device) knowsOfNewer(gen uint64) bool {
 		superseded := p.exchange().heard.Superseded
 		return superseded != 0 && uuid.Same(superseded, gen) && !p.givesWay()
 	}
-	return (d.place.informant.IsSuperseded(gen) || d.anyMember(says)) && !d.disksDecide()
+	return (d.cluster.currentVoter.IsSuperseded(gen) || d.anyMember(says)) && !d.disksDecide()
 }
 
 // overtaken reports whether we are a Primary whose data some voter knows to be old. Such a Primary has no quorum. With
 // a second Primary the result is false, because the voter may merely have heard of that Primary's new generation before
 // us.
 func (d *Device) overtaken() bool {
-	pl := &d.place
-	if !pl.leads {
+	cs := &d.cluster
+	if !cs.leads {
 		return false
 	}
-	isOld := d.knowsOfNewer(d.lineage.Exposed()) || d.isDeadEnd(d.lineage.Exposed()) && (!d.disksDecide() || d.reachesRememberedData())
-	return isOld && !d.hasSecondPrimary() && pl.survivorDeadline == 0
+	isOld := d.knowsOfNewer(d.gens.Exposed()) || d.isDeadEnd(d.gens.Exposed()) && (!d.disksDecide() || d.reachesRememberedData())
+	return isOld && !d.hasSecondPrimary() && cs.survivorDeadline == 0
 }
 
 // isDeadEnd reports whether gen has forked off: we remember that the cluster went on from its parent in another
 // generation. No Primary may use gen then, whether it is a peer or this node. Under a record generations do not fork.
-func (d *Device) isDeadEnd(gen uint64) bool { return !d.recorded() && d.place.informant.IsSibling(gen) }
+func (d *Device) isDeadEnd(gen uint64) bool {
+	return !d.recorded() && d.cluster.currentVoter.IsSibling(gen)
+}
 
 // reachesRememberedData reports whether a peer's consistent disk has the generation that we remember, or a later one.
 // No administrator has discarded those data then, so a dead end stays one even if all disks are connected (rule
 // CurrentVoters).
 func (d *Device) reachesRememberedData() bool {
 	return d.anyMember(func(p *PeerDevice) bool {
-		theirs, said := p.peerStanding(), p.exchange().said
-		return theirs.Whole() && said != nil && d.place.informant.ContinuesIn(said) && !p.givesWay()
+		theirs, said := p.peerReport(), p.exchange().peerUUIDs
+		return theirs.IsConsistent() && said != nil && d.cluster.currentVoter.ContinuesIn(said) && !p.givesWay()
 	})
 }
 
 // chooseOwnBranch is called for primary --force. If our disk is at a dead end, the administrator has given up the
 // generation that we remember.
 func (d *Device) chooseOwnBranch() {
-	if d.attached() && d.isDeadEnd(d.lineage.Current()) {
-		d.place.informant.Newest = nil
+	if d.attached() && d.isDeadEnd(d.gens.Current()) {
+		d.cluster.currentVoter.Newest = nil
 	}
 }
 
 // needsCurrentVoters reports whether our quorum may rest on a node that does not have our generation on disk, and so
 // has to be told of it.
-func (d *Device) needsInformants() bool {
+func (d *Device) needsCurrentVoters() bool {
 	if !d.c.countsVotes() {
 		return false
 	}
 	return d.disk < state.Inconsistent || d.anyMember(func(p *PeerDevice) bool { return p.disk != state.UpToDate })
 }
 
-// isNoInformantYet reports whether the peer, or one of the peers that it relays to, is yet to hear of our
+// isNoCurrentVoterYet reports whether the peer, or one of the peers that it relays to, is yet to hear of our
 // generation.
-func (p *PeerDevice) isNoInformantYet() bool {
-	return p.silent() || p.exchange().heard.Is(standing.Relays)
+func (p *PeerDevice) isNoCurrentVoterYet() bool {
+	return p.silent() || p.exchange().heard.Is(peerreport.Relays)
 }

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/quorum"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -28,17 +28,17 @@ const generationRetry = 1e9
 // generationFile is the state of the file in which a volume stores currentVoter.Newest. A nil generation is an empty
 // file.
 type generationFile struct {
-	stable    *uuid9.Said
-	writing   *uuid9.Said
-	isStoring bool
-	isResting bool // The last store has failed, and generationRetry has not passed since.
+	stable       *uuid9.Ancestry
+	writing      *uuid9.Ancestry
+	isStoring    bool
+	isBackingOff bool // The last store has failed, and generationRetry has not passed since.
 }
 
 // loadGeneration gives a new volume the generation that the shell has read from its file. It is not used under a
 // record, because the file is not kept up to date then.
-func (d *Device) recallGeneration(file []byte) {
-	w := &d.place.informant
-	stored, err := uuid9.DecodeDescent(file)
+func (d *Device) loadGeneration(file []byte) {
+	w := &d.cluster.currentVoter
+	stored, err := uuid9.DecodeAncestry(file)
 	if err != nil {
 		d.traceRecord(state.CauseNone, "the stored generation is ignored, because "+err.Error())
 	}
@@ -53,7 +53,7 @@ func (d *Device) wouldForget() bool {
 	if d.client || !d.hasToRemember() {
 		return false
 	}
-	newest, stable := d.place.informant.Newest, d.place.informant.file.stable
+	newest, stable := d.cluster.currentVoter.Newest, d.cluster.currentVoter.file.stable
 	if newest == nil || stable == nil {
 		return newest != stable
 	}
@@ -62,24 +62,24 @@ func (d *Device) wouldForget() bool {
 
 // storeRemembered has the shell store the generation that we remember, if that is due.
 func (d *Device) storeRemembered() {
-	w := &d.place.informant
-	if w.file.isStoring || w.file.isResting || d.removed || !d.wouldForget() {
+	w := &d.cluster.currentVoter
+	if w.file.isStoring || w.file.isBackingOff || d.removed || !d.wouldForget() {
 		return
 	}
 	w.file.writing, w.file.isStoring = nil, true
 	if w.Newest != nil {
 		w.file.writing = new(*w.Newest)
 	}
-	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), Of: OfGeneration, Data: uuid9.EncodeDescent(w.Newest)})
+	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), Of: OfGeneration, Data: uuid9.EncodeAncestry(w.Newest)})
 }
 
 // rememberedIsStored handles the shell's answer to storeRemembered.
 func (d *Device) rememberedIsStored(ok bool) {
-	c, f := d.c, &d.place.informant.file
+	c, f := d.c, &d.cluster.currentVoter.file
 	if !f.isStoring {
 		return
 	}
-	f.isStoring, f.isResting = false, !ok
+	f.isStoring, f.isBackingOff = false, !ok
 	if ok {
 		f.stable = f.writing
 		c.markRulesDue()
@@ -87,14 +87,14 @@ func (d *Device) rememberedIsStored(ok bool) {
 	}
 	f.stable = nil // The file may have either generation now.
 	c.whenOrAt(c.now+generationRetry, func() bool { return d.removed }, func() {
-		f.isResting = false
+		f.isBackingOff = false
 		c.markRulesDue()
 	})
 }
 
 // reliesOnCurrentVoters reports whether the volume counts quorum without a record, and the shell can store a
 // generation.
-func (d *Device) reliesOnInformants() bool {
+func (d *Device) reliesOnCurrentVoters() bool {
 	return d.c.cfg.KeepsGeneration && d.c.countsVotes() && !d.recorded()
 }
 
@@ -108,40 +108,42 @@ func (d *Device) someDiskMayBeOld() bool {
 
 // hasToRemember reports whether the newest generation has to be stored. A peer may miss a disk before we do.
 func (d *Device) hasToRemember() bool {
-	return d.reliesOnInformants() && (d.someDiskMayBeOld() || d.anyMember((*PeerDevice).asksToStore))
+	return d.reliesOnCurrentVoters() && (d.someDiskMayBeOld() || d.anyMember((*PeerDevice).asksToStore))
 }
 
 // asksToStore reports whether our quorum has to store the newest generation, for our own writes or for those of a Primary
 // that has its quorum from us.
 func (d *Device) asksToStore() bool {
-	if d.place.leads {
-		return d.reliesOnInformants() && d.someDiskMayBeOld()
+	if d.cluster.leads {
+		return d.reliesOnCurrentVoters() && d.someDiskMayBeOld()
 	}
-	return d.place.informant.relaying && d.hasToRemember()
+	return d.cluster.currentVoter.relaying && d.hasToRemember()
 }
 
-func (p *PeerDevice) asksToStore() bool { return p.exchange().heard.Memory&standing.AsksToStore != 0 }
+func (p *PeerDevice) asksToStore() bool {
+	return p.exchange().heard.StoreFlags&peerreport.AsksToStore != 0
+}
 
 // memory returns the flags of our status report about storing the generation.
-func (p *PeerDevice) memory() (m standing.Memory) {
+func (p *PeerDevice) memory() (m peerreport.StoreFlags) {
 	if p.dev.asksToStore() {
-		m |= standing.AsksToStore
+		m |= peerreport.AsksToStore
 	}
 	if p.asksToStore() && p.dev.wouldForget() {
-		m |= standing.WouldForget
+		m |= peerreport.WouldForget
 	}
 	return m
 }
 
 // awaitsStoredCurrentVoters reports whether our quorum rests on a node that has not stored our generation, and would
 // forget it in a restart. A node that cannot store it thus holds up nobody who has quorum without that node.
-func (d *Device) awaitsStoredInformants() bool {
+func (d *Device) awaitsStoredCurrentVoters() bool {
 	if !d.quorate || !d.asksToStore() {
 		return false
 	}
 	var forgetful nodes.Set
 	for p := range d.members() {
-		forgetful |= p.conn.node().If(p.exchange().heard.Memory&standing.WouldForget != 0)
+		forgetful |= p.conn.node().If(p.exchange().heard.StoreFlags&peerreport.WouldForget != 0)
 	}
 	votes := d.votes(^forgetful, 0)
 	if d.wouldForget() {

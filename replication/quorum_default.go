@@ -55,5 +55,5 @@ func (d *Device) awaitsFirstRecord() bool {
 // expectsRecord reports whether the resource has the default quorum and enough nodes for a record, so that an
 // administrator may expect one.
 func (d *Device) expectsRecord() bool {
-	return d.c.cfg.Options.Quorum.IsDefault && bits.OnesCount64(uint64(d.configuredNodes()|d.c.strangers())) >= 3
+	return d.c.cfg.Options.Quorum.IsDefault && bits.OnesCount64(uint64(d.configuredNodes()|d.c.unknownNodes())) >= 3
 }

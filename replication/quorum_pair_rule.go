@@ -49,7 +49,7 @@ func (p *PeerDevice) followCover(m *peerDeviceChange) {
 	case isLost:
 		// A disk that is only detached may come back, and a fence-peer handler may then promote it.
 		mayBeFencedIn := m.was.Disk < state.Inconsistent && n.net.Fencing != FPDontCare
-		p.covered = p.covered && m.was.Disk <= state.Outdated && !mayBeFencedIn && c.strangers() == 0
+		p.covered = p.covered && m.was.Disk <= state.Outdated && !mayBeFencedIn && c.unknownNodes() == 0
 	case isConnected && m.disk == state.UpToDate && (m.is.Disk >= state.Inconsistent || m.conn.Role == state.Primary || c.role == state.Primary):
 		p.covered = true // The disks have been compared, or applications use ours.
 	}
@@ -83,7 +83,7 @@ func (d *Device) coverByFlags() {
 }
 
 func (p *PeerDevice) coverByFlag() {
-	p.covered = p.dev.store.IsOpen() && p.dev.store.Excuses(int(p.conn.peer)) || p.conn.isFenced
+	p.covered = p.dev.store.IsOpen() && p.dev.store.IsMarkedOutdated(int(p.conn.peer)) || p.conn.isFenced
 }
 
 // uncover ends our cover of all absent peers. It is called on a Secondary that cannot know which disks a lost Primary
@@ -119,7 +119,7 @@ func (c *Core) followOtherPrimary(before, reached nodes.Set) {
 
 // unknownNodes returns the nodes that our peers have in their configuration, and we do not. Only a partial mesh has
 // such nodes.
-func (c *Core) strangers() (set nodes.Set) {
+func (c *Core) unknownNodes() (set nodes.Set) {
 	if !c.isCluster() {
 		return 0
 	}
@@ -143,10 +143,10 @@ func (c *Core) uncovered() (set nodes.Set) {
 	}
 	for _, d := range c.vols {
 		for _, node := range d.unconfigured() {
-			set |= nodes.Of(node).If(!d.store.Excuses(node) && !d.formerClients.Has(node))
+			set |= nodes.Of(node).If(!d.store.IsMarkedOutdated(node) && !d.formerClients.Has(node))
 		}
 	}
-	return set | c.strangers()&^c.cluster.lastReach
+	return set | c.unknownNodes()&^c.cluster.lastReach
 }
 
 // isAccountedFor reports whether we may use the volume as far as this peer is concerned.
@@ -179,8 +179,8 @@ func (c *Core) fenceable() (set nodes.Set) {
 	return set
 }
 
-// connectPatience is how long a promotion waits for a peer that it needs, in ns. Scripts run primary right after up.
-const connectPatience = 2e9
+// promotionConnectTimeout is how long a promotion waits for a peer that it needs, in ns. Scripts run primary right after up.
+const promotionConnectTimeout = 2e9
 
 // awaitsPeers reports whether the pair's rule needs a peer that may be about to connect. A failover by the fence-peer
 // handler does not wait for a peer that was lost.
@@ -208,7 +208,7 @@ func (d *Device) outdateFencedPeers(s *resource.State) {
 func (d *Device) coverUnconfigured() {
 	if c := d.c; c.role == state.Primary && c.cfg.Options.Quorum.IsDefault && !c.countsVotes() {
 		for _, node := range d.unconfigured() {
-			d.store.Excuse(node)
+			d.store.MarkOutdated(node)
 		}
 	}
 }

@@ -6,9 +6,9 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -36,10 +36,10 @@ func (c *Core) countQuorum() {
 	c.noQuorum = false
 	for _, d := range c.vols {
 		had := d.quorate
-		d.reviewExcuses()
-		d.place.informant.overtaken = d.overtaken()
+		d.reviewExclusions()
+		d.cluster.currentVoter.overtaken = d.overtaken()
 		d.record.verdict = d.recordVerdict()
-		barred := d.place.informant.overtaken || d.record.verdict.minority || d.record.verdict.replaced
+		barred := d.cluster.currentVoter.overtaken || d.record.verdict.minority || d.record.verdict.replaced
 		d.quorate = !c.countsVotes() || !barred && d.quorateAmong(^nodes.Set(0))
 		d.noteCopiesWithQuorum()
 		d.noteNeededPeers()
@@ -83,13 +83,13 @@ func (d *Device) noteNeededPeers() {
 		if p == nil {
 			continue
 		}
-		need := standing.NeedUntold
+		need := peerreport.NeedUnknown
 		if leaver := p.conn.node(); d.c.role == state.Primary && d.c.countsVotes() && d.quorate && p.established() {
-			need = standing.Needed
+			need = peerreport.Needed
 			// A client may have its quorum from a peer with a disk, but that peer may need the leaving node too.
 			isBorrowed := func(v quorum.Vote) bool { return v == quorum.Quorate }
 			if d.quorateBy(slices.DeleteFunc(d.votes(^leaver, leaver), isBorrowed)) {
-				need = standing.Spared
+				need = peerreport.Spared
 			}
 		}
 		if need != p.need {
@@ -124,15 +124,15 @@ func (d *Device) keepsQuorumInTie() bool {
 
 // votes returns the votes of all nodes, ours first, as if only the nodes in staying were connected and those in
 // excluded had left with Outdated disks.
-func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
+func (d *Device) votes(staying, excluded nodes.Set) []quorum.Vote {
 	mine := cluster.OwnVote(d.disk, d.client)
 	all := []quorum.Vote{mine}
 	for _, p := range d.peerDevices() {
 		if p == nil {
 			continue
 		}
-		there := p.established() && staying&p.conn.node() != 0 && !p.leavesExcused()
-		all = append(all, p.vote(there, p.excused || excused&p.conn.node() != 0 || p.leavesExcused()))
+		there := p.established() && staying&p.conn.node() != 0 && !p.leavesExcluded()
+		all = append(all, p.vote(there, p.excluded || excluded&p.conn.node() != 0 || p.leavesExcluded()))
 		if d.disk == state.Diskless && there && p.disk == state.UpToDate && p.exchange().quorate && !p.hasNoVote() && d.c.cfg.Options.Quorum.Redundancy == 0 {
 			all = append(all, quorum.Quorate)
 		}
@@ -142,7 +142,7 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 			continue // The client's entry in the meta data is left over from a disk that it once had.
 		}
 		vote := quorum.Unknown
-		if d.store.Excuses(node) {
+		if d.store.IsMarkedOutdated(node) {
 			vote = quorum.Outdated
 		}
 		all = append(all, vote)
@@ -150,16 +150,16 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 	return all
 }
 
-// leavesExcused reports whether the peer's connection is about to end by an agreement that outdates its disk.
+// leavesExcluded reports whether the peer's connection is about to end by an agreement that outdates its disk.
 // The peer counts as gone already. As a disk that is present and Outdated it would raise the minimum redundancy.
-func (p *PeerDevice) leavesExcused() bool {
-	return p.established() && p.conn.session.IsEndAgreed() && p.conn.link.peerPledged && p.disk >= state.Inconsistent
+func (p *PeerDevice) leavesExcluded() bool {
+	return p.established() && p.conn.session.IsEndAgreed() && p.conn.link.peerPersistsOutdated && p.disk >= state.Inconsistent
 }
 
 // vote returns how the peer would count toward quorum. there says whether it is assumed to be connected.
-func (p *PeerDevice) vote(there, excused bool) quorum.Vote {
-	v := cluster.Voter{Barred: p.hasNoVote(), Client: p.client(), There: there, Disk: p.diskAsCopy(),
-		Newcomer: p.isNoVoter() && !p.mayHaveData(), Excused: excused, Quorumless: p.quorumless || p.isNoVoter()}
+func (p *PeerDevice) vote(there, excluded bool) quorum.Vote {
+	v := cluster.Voter{Barred: p.hasNoVote(), Client: p.client(), IsPresent: there, Disk: p.diskAsCopy(),
+		Newcomer: p.isNoVoter() && !p.mayHaveData(), Excluded: excluded, Quorumless: p.quorumless || p.isNoVoter()}
 	return v.Vote(p.dev.c.quorumConf())
 }
 
@@ -186,14 +186,14 @@ func (p *PeerDevice) isNoVoter() bool {
 
 // excludeAbsentPeers treats all absent disks as Outdated and excludes them from quorum, as DRBD does for primary
 // --force.
-func (d *Device) excuseAbsentPeers() {
+func (d *Device) excludeAbsentPeers() {
 	for _, p := range d.peerDevices() {
 		if p != nil && !p.established() && !p.client() {
-			p.excused = true
+			p.excluded = true
 		}
 	}
 	for _, node := range d.unconfigured() {
-		d.store.Excuse(node)
+		d.store.MarkOutdated(node)
 	}
 }
 
@@ -239,7 +239,7 @@ func (d *Device) unconfigured() (ids []int) {
 
 // preparedChange is a change to which we have voted yes in a two-phase commit with a peer. Only the peer can tell us
 // that it has not made the change. So we stay prepared until the peer aborts the transaction or the connection ends.
-type pledge struct {
+type preparedChange struct {
 	id       twopc.ID
 	outdates bool // The connection is to end, and our disks are to be Outdated.
 	connects bool // The connection is to be made.
@@ -249,14 +249,14 @@ type pledge struct {
 // PersistOutdated). The vote also waits for the peer to echo our status report. The peer then knows of any disk that
 // was lost before it could store Outdated, and does not exclude that disk. If a disk hangs we vote no, well before the
 // transaction would time out.
-func (n *Connection) pledgeOutdated(id twopc.ID) {
+func (n *Connection) persistOutdated(id twopc.ID) {
 	c := n.c
-	n.link.pledge = pledge{id: id, outdates: true}
+	n.link.prepared = preparedChange{id: id, outdates: true}
 	for _, d := range c.vols {
 		d.updateFlags()
 	}
-	ended := func() bool { return c.nine.twoPC.Tally().ID != id }
-	lost := func() bool { return n.link.pledge.id != id }
+	ended := func() bool { return c.drbd9.twoPC.Votes().ID != id }
+	lost := func() bool { return n.link.prepared.id != id }
 	stored := func() bool { return !slices.ContainsFunc(c.vols, func(d *Device) bool { return !d.stateIsOnDisk() }) }
 	echoed := func() bool {
 		return !n.anyPeerDevice(func(p *PeerDevice) bool { return p.established() && p.silent() })
@@ -267,13 +267,13 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 		case ended():
 		case lost():
 			c.transactions().Decide(twopc.Retry)
-		case stored() && echoed() && !(id.Initiator == int(n.peer) && n.mistakesUsForOld()):
+		case stored() && echoed() && !(id.Initiator == int(n.peer) && n.mistakesUsForOutdated()):
 			c.transactions().Decide(twopc.Yes)
 		default:
 			c.transactions().Decide(twopc.No)
 		}
 	}
-	deadline := c.now + cmp.Or(c.transactions().Timeout, twopc.Patience)/2
+	deadline := c.now + cmp.Or(c.transactions().Timeout, twopc.DefaultTimeout)/2
 	c.soon(deadline, func() bool { return ended() || lost() || stored() }, func() {
 		n.eachPeerDevice(func(p *PeerDevice) { p.exchange().serial++ })
 		c.markRulesDue()
@@ -287,17 +287,17 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 //
 // We refuse, because our disk may be the only current one (guarantee Convergence). The peer then asks again without
 // that demand.
-func (n *Connection) mistakesUsForOld() bool {
+func (n *Connection) mistakesUsForOutdated() bool {
 	isGood := func(p *PeerDevice) bool { return p.dev.disk > state.Outdated }
-	return n.role == state.Secondary && n.storesPledges() && n.anyPeerDevice(isGood)
+	return n.role == state.Secondary && n.persistsOutdated() && n.anyPeerDevice(isGood)
 }
 
 // abortPrepared forgets the prepared change when its transaction is known to have been aborted.
-func (n *Connection) releasePledge(id twopc.ID) {
-	if n.link.pledge.id != id {
+func (n *Connection) abortPrepared(id twopc.ID) {
+	if n.link.prepared.id != id {
 		return
 	}
-	n.link.pledge = pledge{}
+	n.link.prepared = preparedChange{}
 	for _, d := range n.c.vols {
 		d.updateFlags()
 	}
@@ -306,20 +306,20 @@ func (n *Connection) releasePledge(id twopc.ID) {
 
 // hasPreparedOutdate reports whether we have agreed to leave as Outdated, so that a peer may exclude us from quorum at
 // any moment.
-func (c *Core) pledgedOutdated() bool {
-	return slices.ContainsFunc(c.connections(), func(n *Connection) bool { return n != nil && n.link.pledge.outdates })
+func (c *Core) hasPreparedOutdate() bool {
+	return slices.ContainsFunc(c.connections(), func(n *Connection) bool { return n != nil && n.link.prepared.outdates })
 }
 
 // assumePreparedCommitted runs when the connection to the peer has ended, and acts as if the peer had committed the
 // prepared change.
-func (p *PeerDevice) keepPledge() {
-	d, given := p.dev, p.conn.link.pledge
+func (p *PeerDevice) assumePreparedCommitted() {
+	d, given := p.dev, p.conn.link.prepared
 	if given.connects {
-		p.excused, p.quorumless = false, false // The peer may have counted our vote and our disk.
+		p.excluded, p.quorumless = false, false // The peer may have counted our vote and our disk.
 	}
 	if given.outdates && d.c.countsVotes() {
-		d.place.excusedBy |= p.conn.node()
-		d.askForStandings() // The peer may have excluded other disks just before ours: see staysExcluded.
+		d.cluster.excludedBy |= p.conn.node()
+		d.askForReports() // The peer may have excluded other disks just before ours: see staysExcluded.
 	}
 	if given.outdates && d.disk > state.Outdated && d.c.role != state.Primary {
 		d.c.request("agreed to leave Outdated", func(s *resource.State) { d.of(s).Move(state.Outdated) })
@@ -329,8 +329,8 @@ func (p *PeerDevice) keepPledge() {
 // staysExcluded reports whether our disk must stay Outdated, even if a diskless Primary wants to use it (rule
 // StayOutdated). That Primary may have been replaced by the node that has excluded us. A peer's disk counts as UpToDate
 // only if the peer has said so since our exclusion, because that disk may have been excluded too.
-func (d *Device) staysExcused() bool {
-	if d.disk != state.Outdated || d.place.excusedBy == 0 || d.seesAll() {
+func (d *Device) staysExcluded() bool {
+	if d.disk != state.Outdated || d.cluster.excludedBy == 0 || d.seesAll() {
 		return false
 	}
 	return !d.anyMember(func(p *PeerDevice) bool { return p.exchange().claimedDisk == state.UpToDate && !p.silent() })
@@ -352,24 +352,24 @@ func (n *Connection) anyPeerDevice(holds func(*PeerDevice) bool) (found bool) {
 // leftOutdated reports whether a peer whose connection has just ended is excluded from quorum.
 func (p *PeerDevice) leftOutdated(m *peerDeviceChange) bool {
 	c, n := p.dev.c, p.conn
-	return cluster.Departure{InOrder: n.session.IsEndAgreed(), Disk: m.was.Disk, Pledged: n.link.peerPledged,
-		NeedsPledge: n.storesPledges() && c.countsVotes(),
-		LeftPrimary: c.role == state.Primary && m.wasConn.Role != state.Primary,
-	}.Excuses()
+	return cluster.Departure{InOrder: n.session.IsEndAgreed(), Disk: m.was.Disk, PersistedOutdated: n.link.peerPersistsOutdated,
+		MustPersistOutdated: n.persistsOutdated() && c.countsVotes(),
+		LeftPrimary:         c.role == state.Primary && m.wasConn.Role != state.Primary,
+	}.Excludes()
 }
 
 // reviewExclusions ends all exclusions while a node is away that may have an UpToDate disk (rule EndExclusions). If
 // those absent nodes are known to lack quorum, the formerly excluded ones count as lacking quorum too. Under a fencing
 // policy the handler fences each node that is lost, so the exclusions stay.
-func (d *Device) reviewExcuses() {
+func (d *Device) reviewExclusions() {
 	away, quorumless := false, true
 	for _, p := range d.peerDevices() {
-		if p != nil && !p.established() && !p.excused && p.mayHaveData() {
+		if p != nil && !p.established() && !p.excluded && p.mayHaveData() {
 			away, quorumless = true, quorumless && p.quorumless
 		}
 	}
 	for _, node := range d.unconfigured() {
-		if !d.store.Excuses(node) {
+		if !d.store.IsMarkedOutdated(node) {
 			away, quorumless = true, false
 		}
 	}
@@ -378,12 +378,12 @@ func (d *Device) reviewExcuses() {
 	}
 	ended := nodes.Set(0)
 	for _, p := range d.peerDevices() {
-		if p != nil && p.excused && p.conn.net.Fencing == FPDontCare {
+		if p != nil && p.excluded && p.conn.net.Fencing == FPDontCare {
 			p.quorumless = quorumless
 			ended |= p.conn.node()
 		}
 	}
-	d.endExcuses(ended | nodes.Of(d.unconfigured()...))
+	d.endExclusions(ended | nodes.Of(d.unconfigured()...))
 }
 
 // mayHaveData reports whether the peer has a disk that has ever met ours.
@@ -391,9 +391,9 @@ func (p *PeerDevice) mayHaveData() bool {
 	return !p.client() && (p.conn.link.met || p.dev.hasMetDiskOf(int(p.conn.peer)))
 }
 
-// endExcusesInReach ends the exclusions of nodes that the cluster reaches by way of others (rule EndExclusions). Only
+// endExclusionsInReach ends the exclusions of nodes that the cluster reaches by way of others (rule EndExclusions). Only
 // while we are the one Primary do such nodes stay Outdated, because they know that they miss our writes.
-func (c *Core) endExcusesInReach(reached nodes.Set) {
+func (c *Core) endExclusionsInReach(reached nodes.Set) {
 	if !c.countsVotes() || c.cluster.knownPrimaries == c.self() {
 		return
 	}
@@ -404,23 +404,23 @@ func (c *Core) endExcusesInReach(reached nodes.Set) {
 	}
 	ended := false
 	for _, d := range c.vols {
-		ended = d.endExcuses(reached) || ended
+		ended = d.endExclusions(reached) || ended
 	}
 	if ended {
 		c.followQuorum()
 	}
 }
 
-// endExcuses makes the given nodes count again, and reports whether one of them was excluded.
-func (d *Device) endExcuses(set nodes.Set) (ended bool) {
+// endExclusions makes the given nodes count again, and reports whether one of them was excluded.
+func (d *Device) endExclusions(set nodes.Set) (ended bool) {
 	for _, p := range d.peerDevices() {
-		if p != nil && p.excused && set&p.conn.node() != 0 {
-			p.excused, ended = false, true
+		if p != nil && p.excluded && set&p.conn.node() != 0 {
+			p.excluded, ended = false, true
 		}
 	}
 	for _, node := range d.unconfigured() {
-		if set.Has(node) && d.store.Excuses(node) {
-			d.store.EndExcuse(node)
+		if set.Has(node) && d.store.IsMarkedOutdated(node) {
+			d.store.UnmarkOutdated(node)
 			ended = true
 		}
 	}
@@ -431,7 +431,7 @@ func (d *Device) endExcuses(set nodes.Set) (ended bool) {
 }
 
 // exclusionIsStored reports whether our meta data would still exclude the peer after a crash (rule ClearBeforeConnect).
-func (p *PeerDevice) excuseIsStored() bool {
+func (p *PeerDevice) exclusionIsStored() bool {
 	d := p.dev
-	return (d.c.countsVotes() || p.conn.obeysPairRule()) && d.attached() && d.store.MayHaveExcused()&p.conn.node() != 0
+	return (d.c.countsVotes() || p.conn.obeysPairRule()) && d.attached() && d.store.MayBeStoredOutdated()&p.conn.node() != 0
 }

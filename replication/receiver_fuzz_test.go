@@ -99,7 +99,7 @@ func (s *stranger) turn() {
 	if s.n(4) == 0 {
 		s.raw()
 	} else {
-		s.look()
+		s.checkEffects()
 	}
 	if s.wanted() {
 		s.admin = 0

@@ -156,7 +156,7 @@ func (m *mischief) ends() {
 	}
 }
 
-func (m *mischief) look() {
+func (m *mischief) checkEffects() {
 	switch k := m.n(20); {
 	case k < 4:
 		s, p := m.answer()
@@ -279,7 +279,7 @@ func runMischief(t *testing.T, seed uint64) {
 	}
 	for range 1500 {
 		m.holdMeta = m.n(2) == 0 || len(m.metas) > 0
-		m.look()
+		m.checkEffects()
 		m.settle()
 	}
 	m.end()

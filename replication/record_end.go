@@ -13,8 +13,8 @@ import (
 
 // endTexts has what the log says for each reason. recordObstacle has the texts for record.Obstacle.
 var endTexts = map[record.Reason]string{
-	record.Fencing: "the fence-peer handler answers for the voters that are away",
-	record.SetBack: "all its disks are connected, and all were set back alike or have new meta data",
+	record.Fencing:    "the fence-peer handler answers for the voters that are away",
+	record.RolledBack: "all its disks are connected, and all were set back alike or have new meta data",
 }
 
 // endRecordIfDue ends the record if rule EndOfRecord has a reason for that.
@@ -24,9 +24,9 @@ func (d *Device) endRecordIfDue() {
 		return
 	}
 	facts := d.recordSurroundings()
-	why, ask := l.ending.Judge(&l.rules, &facts)
+	why, ask := l.ending.Evaluate(&l.rules, &facts)
 	if ask {
-		d.askForStandings()
+		d.askForReports()
 	}
 	switch {
 	case why == record.NoReason:
@@ -40,7 +40,7 @@ func (d *Device) endRecordIfDue() {
 		d.endRecord(endTexts[why])
 	}
 	if why.IsRepair() && !l.rules.InForce() {
-		d.askForStandings() // A peer may have a record of another incarnation, which we have ignored so far.
+		d.askForReports() // A peer may have a record of another incarnation, which we have ignored so far.
 	}
 }
 
@@ -115,7 +115,7 @@ func (c *Core) endRecordsOfLostVotes() (ended bool) {
 // passes that on to a new daemon once the volume knows the record. That daemon does not stand while it counts as
 // replaced in another volume.
 func (d *Device) endRecordOfEarlierVolume() {
-	isUsed := func(p *PeerDevice) bool { return !p.client() && !uuid.Same(p.peerStanding().Gen, uuid.JustCreated) }
+	isUsed := func(p *PeerDevice) bool { return !p.client() && !uuid.Same(p.peerReport().Gen, uuid.JustCreated) }
 	if d.recorded() && d.unused() && d.disksDecide() && !d.anyMember(isUsed) && !d.wasReplaced() {
 		d.endRecord("new-current-uuid has begun the volume anew")
 	}
@@ -124,7 +124,7 @@ func (d *Device) endRecordOfEarlierVolume() {
 // fencingGivesQuorum reports whether we are in use and have quorum by DRBD's count, while some absent peer has been
 // fenced. It does not check that the quorum depends on that peer.
 func (d *Device) fencingGivesQuorum() bool {
-	fenced := func(p *PeerDevice) bool { return p != nil && p.excused && p.conn.isFenced }
+	fenced := func(p *PeerDevice) bool { return p != nil && p.excluded && p.conn.isFenced }
 	return slices.ContainsFunc(d.peerDevices(), fenced) && d.c.inUse() && d.quorateAmong(^nodes.Set(0))
 }
 
@@ -143,16 +143,16 @@ func (d *Device) disksDecide() bool {
 // reported.
 func (d *Device) anotherMayWrite() bool {
 	c := d.c
-	hasWriter := func(p *PeerDevice) bool { return p.peerStanding().Writers&^c.self() != 0 }
+	hasWriter := func(p *PeerDevice) bool { return p.peerReport().Writers&^c.self() != 0 }
 	return c.cluster.knownPrimaries&^c.self() != 0 || c.cluster.primaryLost || d.record.rules.PeerServes() || d.anyMember(hasWriter)
 }
 
 // someDiskIsCurrent reports whether our disk or a peer's has the data that the record names, even if it is Outdated.
 func (d *Device) someDiskIsCurrent() bool {
 	holds := func(p *PeerDevice) bool {
-		theirs := p.peerStanding()
-		return theirs.Whole() && d.isCurrent(theirs.Gen)
+		theirs := p.peerReport()
+		return theirs.IsConsistent() && d.isCurrent(theirs.Gen)
 	}
-	ours := d.disk >= state.Negotiating && d.disk != state.Inconsistent && d.isCurrent(d.lineage.Current())
+	ours := d.disk >= state.Negotiating && d.disk != state.Inconsistent && d.isCurrent(d.gens.Current())
 	return ours || d.anyMember(holds)
 }

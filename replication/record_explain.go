@@ -21,7 +21,7 @@ func (d *Device) whyNoRecord() string {
 	if why := d.recordObstacle(); why != "" {
 		return why
 	}
-	switch h := d.record.rules.Hindrances(d.configuredNodes(), d.memberSet()); {
+	switch h := d.record.rules.Blockers(d.configuredNodes(), d.memberSet()); {
 	case bits.OnesCount64(uint64(d.c.cluster.knownPrimaries)) > 1:
 		return "two nodes are Primary"
 	case h.Unstored != 0:
@@ -55,7 +55,7 @@ func (c *Core) explainRefusal(rv state.RV) string {
 	if rv == state.SSPrimaryNOP {
 		return c.explainPairRule()
 	}
-	if text := c.explainDoubtedDisk(rv); text != "" {
+	if text := c.explainSuspectDisk(rv); text != "" {
 		return text
 	}
 	for _, d := range c.vols {
@@ -112,7 +112,7 @@ func (d *Device) explainMinority() string {
 	needs := fmt.Sprintf("Volume %d needs most of the votes of %s", d.vol, d.c.namesOf(voters))
 	has := fmt.Sprintf("%s, and has only those of %s.", needs, d.c.namesOf(rules.Present(d.memberSet())))
 	switch {
-	case rules.DoubtsVote():
+	case rules.SuspectsVote():
 		return fmt.Sprintf("This node's vote for volume %d is older than its disk, as if /var/lib/urbd had been restored. Another node may be Primary. "+
 			"Connect the other nodes. 'primary --force' would lose whatever they have written without this node.", d.vol)
 	case d.unstoredVotes() != 0:
@@ -150,17 +150,17 @@ func (c *Core) explainLackOfRoom() string {
 // nodeWithNewestDisk returns the node-id of the connected consistent disk that has the latest generation and the best
 // state.
 func (d *Device) nodeWithNewestDisk() uint8 {
-	node, disk, descent := d.c.cfg.NodeID, d.disk, &uuid9.Said{}
+	node, disk, ancestry := d.c.cfg.NodeID, d.disk, &uuid9.Ancestry{}
 	if disk >= state.Outdated {
-		descent = d.descent()
+		ancestry = d.ancestry()
 	}
 	for p := range d.members() {
-		theirs, said := p.peerStanding(), p.exchange().said
-		if !theirs.Whole() || said == nil {
+		theirs, said := p.peerReport(), p.exchange().peerUUIDs
+		if !theirs.IsConsistent() || said == nil {
 			continue
 		}
-		if disk < state.Outdated || said.Stems(descent.Current) || uuid.Same(said.Current, descent.Current) && theirs.Disk > disk {
-			node, disk, descent = p.conn.peer, theirs.Disk, said
+		if disk < state.Outdated || said.DescendsFrom(ancestry.Current) || uuid.Same(said.Current, ancestry.Current) && theirs.Disk > disk {
+			node, disk, ancestry = p.conn.peer, theirs.Disk, said
 		}
 	}
 	return node

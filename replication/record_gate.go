@@ -60,7 +60,7 @@ func (d *Device) recordVerdict() recordVerdict {
 // of others.
 func (d *Device) stepsAside() bool {
 	l := &d.record
-	return !l.rules.Elected() && (l.rules.Broken() || l.rules.Storing() && d.c.now >= l.storingSince+voteStorePatience)
+	return !l.rules.Elected() && (l.rules.Broken() || l.rules.Storing() && d.c.now >= l.storingSince+voteStoreTimeout)
 }
 
 // unstoredVotes returns the connected voters, this node included, that fail to store their vote.
@@ -81,7 +81,7 @@ func (d *Device) lostVotes() nodes.Set {
 
 // tieBreakerGracePeriod is how long a Primary without quorum waits for the disks after it has reached a tie-breaker, in
 // ns.
-const disksPatience = 5e9
+const tieBreakerGracePeriod = 5e9
 
 // awaitDisksBesideTieBreaker is called when a client has connected. When the network of a Primary comes back, its
 // connections return one after the other. If it went on with the tie-breaker at once, it would leave a good disk
@@ -91,7 +91,7 @@ func (d *Device) awaitDisksBesideTieBreaker() {
 	if c.role != state.Primary || c.resuming || d.quorate || !d.recorded() {
 		return
 	}
-	d.record.tieWaitsUntil = c.now + disksPatience
+	d.record.tieWaitsUntil = c.now + tieBreakerGracePeriod
 	c.whenOrAt(d.record.tieWaitsUntil, func() bool { return false }, c.markRulesDue)
 }
 
@@ -107,17 +107,17 @@ func (d *Device) isCurrent(gen uint64) bool {
 	if !d.recorded() || rules.IsCurrent(plainGen(gen), false) {
 		return true
 	}
-	descent := d.descentOf(gen)
-	return rules.IsCurrent(plainGen(gen), descent != nil && descent.Stems(rules.Newest().Gen))
+	ancestry := d.ancestryOf(gen)
+	return rules.IsCurrent(plainGen(gen), ancestry != nil && ancestry.DescendsFrom(rules.Newest().Gen))
 }
 
 // reachesCurrentData reports whether our disk or a peer's has every answered write.
 func (d *Device) reachesCurrentData() bool {
-	return d.disk >= state.Consistent && d.isCurrent(d.lineage.Current()) || d.anyMember((*PeerDevice).hasCurrentData)
+	return d.disk >= state.Consistent && d.isCurrent(d.gens.Current()) || d.anyMember((*PeerDevice).hasCurrentData)
 }
 
 func (p *PeerDevice) hasCurrentData() bool {
-	theirs := p.peerStanding()
+	theirs := p.peerReport()
 	return theirs.Disk >= state.Consistent && p.dev.isCurrent(theirs.Gen)
 }
 
@@ -130,8 +130,8 @@ func (d *Device) isRecordedSuccessor(gen, parent uint64) bool {
 
 // successor returns the generation that the record allows us to begin now, or 0.
 func (d *Device) successor() uint64 {
-	gen := d.record.rules.Successor(plainGen(d.lineage.Exposed()))
-	if gen != 0 && !isDrawnByOther(gen, d.lineage.Exposed(), d.leaders(), d.c.cfg.NodeID) {
+	gen := d.record.rules.Successor(plainGen(d.gens.Exposed()))
+	if gen != 0 && !isDrawnByOther(gen, d.gens.Exposed(), d.leaders(), d.c.cfg.NodeID) {
 		return gen | 1
 	}
 	return 0
@@ -140,35 +140,35 @@ func (d *Device) successor() uint64 {
 // awaitsSuccessor reports whether a new generation has to wait until a committed record names it as Next (rule
 // AgreeFirst).
 func (d *Device) awaitsSuccessor() bool {
-	return d.recorded() && d.place.leads && d.mayGoOnAlone() && d.successor() == 0
+	return d.recorded() && d.cluster.leads && d.mayGoOnAlone() && d.successor() == 0
 }
 
 // awaitsConfirmation reports whether a new generation has to wait until a record names it (rule ConfirmedWrites).
 func (d *Device) awaitsConfirmation() bool {
-	return d.recorded() && d.place.leads && d.mayGoOnAlone() && !d.record.rules.Confirms(plainGen(d.lineage.Exposed()))
+	return d.recorded() && d.cluster.leads && d.mayGoOnAlone() && !d.record.rules.Confirms(plainGen(d.gens.Exposed()))
 }
 
 // finishInterruptedGeneration takes a Primary's good disk to the record's Next, if a connecting peer is there already.
 // No write was answered in Next (rule ConfirmedWrites), so that peer only seems to have newer data. The Primary cannot
 // leave this to takeUpSuccessor, because it may need that very peer for its quorum.
 func (p *PeerDevice) finishInterruptedGeneration() {
-	d, c, said := p.dev, p.dev.c, p.exchange().said
-	if !c.inUse() || said == nil || d.disk != state.UpToDate || d.wasReplaced() || !d.lineage.MayExpose(d.lineage.Current()) {
+	d, c, said := p.dev, p.dev.c, p.exchange().peerUUIDs
+	if !c.inUse() || said == nil || d.disk != state.UpToDate || d.wasReplaced() || !d.gens.MayExpose(d.gens.Current()) {
 		return
 	}
-	gen, next := d.lineage.Current(), said.Current|1
+	gen, next := d.gens.Current(), said.Current|1
 	if !d.isRecordedSuccessor(next, gen) || isDrawnByOther(next, gen, d.record.rules.Newest().Primaries(), c.cfg.NodeID) {
 		return
 	}
-	d.lineage.SuccessorRecorded()
-	if !d.place.leads {
-		d.lineage.Expose(next)
+	d.gens.SuccessorRecorded()
+	if !d.cluster.leads {
+		d.gens.Expose(next)
 		d.advance(next, nil)
 		d.showUntilStored(gen)
 		c.markRulesDue()
 		return
 	}
-	d.lineage.EnterSuccessor(next)
+	d.gens.EnterSuccessor(next)
 	d.storeGeneration(next)
 }
 
@@ -176,24 +176,24 @@ func (p *PeerDevice) finishInterruptedGeneration() {
 // term reports whether the data are current, because the record in its stored vote may be old.
 func (d *Device) hasDataToServe() bool {
 	if !d.recorded() {
-		return d.place.leads && d.quorate
+		return d.cluster.leads && d.quorate
 	}
-	return d.place.leads && d.record.rules.Elected() && d.isCurrent(d.lineage.Exposed())
+	return d.cluster.leads && d.record.rules.Elected() && d.isCurrent(d.gens.Exposed())
 }
 
 // switchToCurrentData gives up an old disk that was attached to a new volume of a Primary, if a connecting peer has the
 // current data. Rule CurrentData has kept that disk from the applications, so they do not notice the change. It reports
 // whether it has done so.
 func (p *PeerDevice) switchToCurrentData() bool {
-	d, theirs := p.dev, p.peerStanding()
-	if !d.record.unserved || d.disk < state.Inconsistent || d.isCurrent(d.lineage.Exposed()) || !p.isPastExposed() {
+	d, theirs := p.dev, p.peerReport()
+	if !d.record.unserved || d.disk < state.Inconsistent || d.isCurrent(d.gens.Exposed()) || !p.isPastExposed() {
 		return false
 	}
-	if !theirs.Whole() || !d.isCurrent(theirs.Gen) || d.c.isReplaced() {
+	if !theirs.IsConsistent() || !d.isCurrent(theirs.Gen) || d.c.isReplaced() {
 		return false
 	}
-	d.place.leads = false
-	d.lineage.Expose(theirs.Gen)
+	d.cluster.leads = false
+	d.gens.Expose(theirs.Gen)
 	d.c.request("a peer has the current data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 	return true
 }
@@ -201,11 +201,11 @@ func (p *PeerDevice) switchToCurrentData() bool {
 // takeUpSuccessor begins a generation that an earlier attempt has left in the record, without waiting for a
 // write. Some disk may be in that generation, and would seem newer than ours.
 func (d *Device) takeUpSuccessor() {
-	if d.recorded() && !d.lineage.IsBeginning() && d.place.leads && !d.place.awaitsFollowers && d.successor() != 0 {
-		d.lineage.SuccessorRecorded()
+	if d.recorded() && !d.gens.IsBeginning() && d.cluster.leads && !d.cluster.awaitsFollowers && d.successor() != 0 {
+		d.gens.SuccessorRecorded()
 		if !d.beginGenerationIfDue() && d.needsDiskInSuccessor() {
 			next := d.successor()
-			d.lineage.EnterSuccessor(next)
+			d.gens.EnterSuccessor(next)
 			d.storeGeneration(next)
 		}
 	}
@@ -219,7 +219,7 @@ func (d *Device) needsDiskInSuccessor() bool {
 	if d.quorate || c.role != state.Primary || c.cfg.Options.Quorum.Redundancy == 0 || d.wasReplaced() || d.record.verdict.minority {
 		return false
 	}
-	hasNext := func(p *PeerDevice) bool { return d.isRecordedSuccessor(p.peerStanding().Gen, d.lineage.Exposed()) }
+	hasNext := func(p *PeerDevice) bool { return d.isRecordedSuccessor(p.peerReport().Gen, d.gens.Exposed()) }
 	return (d.disk == state.UpToDate || d.peerServes()) && d.anyMember(hasNext)
 }
 
@@ -232,7 +232,7 @@ func (d *Device) consultRecord(r *Request) (waits bool) {
 			c.markRulesDue()
 			d.pingMembers(c.witnesses().If(d.serversAreTogether()))
 		}
-		hasOldData := l.unserved && !d.isCurrent(d.lineage.Exposed()) // No promotion has checked this volume for rule CurrentData.
+		hasOldData := l.unserved && !d.isCurrent(d.gens.Exposed()) // No promotion has checked this volume for rule CurrentData.
 		return (hasOldData || !l.rules.MayRead(r.start)) && !c.noQuorum && d.hasData()
 	}
 	if c.cluster.rulesDue {
@@ -264,7 +264,7 @@ func (d *Device) pingMembers(spared nodes.Set) {
 // afterVotesAreStored calls then when no volume has a vote left to store.
 func (c *Core) afterVotesAreStored(then func()) {
 	storing := func(d *Device) bool { return d.record.rules.Storing() }
-	c.whenOrAt(c.now+voteStorePatience, func() bool { return !c.cluster.rulesDue && !slices.ContainsFunc(c.vols, storing) }, then)
+	c.whenOrAt(c.now+voteStoreTimeout, func() bool { return !c.cluster.rulesDue && !slices.ContainsFunc(c.vols, storing) }, then)
 }
 
 // spareVoters returns the voters that the next records are to drop: those that have been forgotten, and those that a
@@ -272,8 +272,8 @@ func (c *Core) afterVotesAreStored(then func()) {
 func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 	voters := d.record.rules.Newest().Voters
 	forgotten := voters&^(f.Disks|f.TieBreakers) | d.dismissedVoters(f)
-	partsByCommand := f.Wish == record.Tend && d.isCurrent(d.lineage.Current()) && d.anyMember(func(p *PeerDevice) bool { return p.conn.link.leaves > 0 })
-	if f.Wish != record.Stay && !partsByCommand {
+	leavesByCommand := f.Wish == record.Maintain && d.isCurrent(d.gens.Current()) && d.anyMember(func(p *PeerDevice) bool { return p.conn.link.leaves > 0 })
+	if f.Wish != record.StayPrimary && !leavesByCommand {
 		return forgotten
 	}
 	e := cluster.Electorate{Voters: voters, Present: f.Members | d.c.self(), Disks: f.Disks}
@@ -283,7 +283,7 @@ func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 		case p.conn.link.leaves > 0 || p.conn.session.IsEndAgreed() && p.established():
 			e.Leaving |= p.conn.node()
 		case !d.hasData(): // We could not go on without the absent nodes anyway, and one of them may have the only good disk.
-		case !p.established() && (p.excused || p.quorumless && d.c.peerAbsentUntil == 0):
+		case !p.established() && (p.excluded || p.quorumless && d.c.peerAbsentUntil == 0):
 			e.LeftOut |= p.conn.node()
 		}
 	}
@@ -296,8 +296,8 @@ func (d *Device) quorateWithout(leaving, staying nodes.Set) bool {
 	return quorum.Have(d.c.quorumConf(), d.votes(staying, leaving), false)
 }
 
-// voteStorePatience is how long a command waits for the voters to store their votes, in nanoseconds.
-const voteStorePatience = 10e9
+// voteStoreTimeout is how long a command waits for the voters to store their votes, in nanoseconds.
+const voteStoreTimeout = 10e9
 
 // dropsVoters reports whether we take voters out of the record, if necessary, before the request w ends this connection
 // (rule SpareVoters). A Primary drops voters. So does the last node with a disk when an administrator separates it from
@@ -326,9 +326,9 @@ func (n *Connection) prepareLeave(w twopc.Request, then func()) {
 		return d.recorded() && d.quorate && !d.record.rules.Settled(&facts)
 	}
 	ready := func() bool { return gone() || c.role != role || !slices.ContainsFunc(c.vols, busy) }
-	c.soon(c.now+voteStorePatience, ready, func() {
+	c.soon(c.now+voteStoreTimeout, ready, func() {
 		then()
-		c.soon(0, func() bool { return gone() || n.wish == nil && c.nine.free() }, func() {
+		c.soon(0, func() bool { return gone() || n.pendingChange == nil && c.drbd9.free() }, func() {
 			if !gone() {
 				n.link.leaves--
 			}
@@ -361,7 +361,7 @@ func (c *Core) elect(then func()) {
 	c.markRulesDue()
 	waits := func(d *Device) bool { return d.recorded() && !d.record.rules.Leads(d.memberSet()) }
 	isDecided := func() bool { return c.noQuorum || c.joiningPrimary() != nil || !slices.ContainsFunc(c.vols, waits) }
-	c.soon(c.now+voteStorePatience, isDecided, func() {
+	c.soon(c.now+voteStoreTimeout, isDecided, func() {
 		c.when(c.orphansDone, func() {
 			then()
 			c.electing--
@@ -372,13 +372,13 @@ func (c *Core) elect(then func()) {
 
 // checkElection returns whether the records allow a promotion. A forced promotion ends each record that would refuse
 // it.
-func (c *Core) judgeElection(m *promotion) state.RV {
+func (c *Core) checkElection(m *promotion) state.RV {
 	for _, d := range c.vols {
 		elected := d.quorate && d.record.rules.Leads(d.memberSet())
 		switch {
 		case d.awaitsFirstRecord():
 			return state.SSInTransientState
-		case d.doubtsDisk() && !m.cmd.Force:
+		case d.suspectsOwnDisk() && !m.cmd.Force:
 			return state.SSNoUpToDateDisk
 		case !d.recorded():
 		case elected && d.reachesCurrentData() && !(m.cmd.Force && m.raised[d]):

@@ -34,18 +34,18 @@ const (
 )
 
 // storedHighWaterMarks is the contents of a volume's file of high-water marks.
-type storedSightings struct {
+type storedHighWaterMarks struct {
 	counters record.Counters
-	disks    diskSightings
+	disks    diskHighWaterMarks
 }
 
 // diskHighWaterMarks has the high-water mark of each node's disk, by node-id. Our own disk is among them.
-type diskSightings [md.MaxNodes]sighting
+type diskHighWaterMarks [md.MaxNodes]highWaterMark
 
 // highWaterState schedules a volume's ticks, and the stores of its file of high-water marks.
-type sightingKeeper struct {
-	isActive bool          // The volume has such a file, or has met a peer that keeps one. Otherwise it neither ticks nor stores.
-	disks    diskSightings // The marks of the votes are in record.Node.
+type highWaterState struct {
+	isActive bool               // The volume has such a file, or has met a peer that keeps one. Otherwise it neither ticks nor stores.
+	disks    diskHighWaterMarks // The marks of the votes are in record.Node.
 
 	written   uint64 // Device.written at the last tick.
 	ticks     uint32 // How many ticks have followed writes. Vote reports carry it, so nodes without a disk tick too.
@@ -63,25 +63,25 @@ type sightingKeeper struct {
 }
 
 // loadHighWaterMarks gives a new volume the contents of the file that the shell has read for it.
-func (d *Device) recallSightings(file []byte) {
-	var s storedSightings
+func (d *Device) loadHighWaterMarks(file []byte) {
+	var s storedHighWaterMarks
 	if err := s.decode(file); err != nil {
 		d.traceRecord(state.CauseNone, "the stored high-water marks are ignored, because "+err.Error())
 		return
 	}
-	d.seen.disks, d.seen.isActive = s.disks, len(file) > 0
-	d.record.rules.Recall(&s.counters)
+	d.highWater.disks, d.highWater.isActive = s.disks, len(file) > 0
+	d.record.rules.LoadCounters(&s.counters)
 }
 
 // needsTimer is a quick test for the path of a write. written is Device.written.
-func (k *sightingKeeper) needsTimer(written uint64) bool {
-	return k.isActive && (written != k.written || k.tickAt != 0 || k.storeAt != 0 || k.ownDisk == ownDiskDoubted)
+func (k *highWaterState) needsTimer(written uint64) bool {
+	return k.isActive && (written != k.written || k.tickAt != 0 || k.storeAt != 0 || k.ownDisk == ownDiskSuspect)
 }
 
-// sightingTimer ticks and stores when that is due. It returns the next deadline, or 0.
-func (d *Device) sightingTimer() int64 {
-	k, now := &d.seen, d.c.now
-	if k.ownDisk == ownDiskDoubted {
+// highWaterTimer ticks and stores when that is due. It returns the next deadline, or 0.
+func (d *Device) highWaterTimer() int64 {
+	k, now := &d.highWater, d.c.now
+	if k.ownDisk == ownDiskSuspect {
 		d.reviewOwnDisk()
 	}
 	if d.written != k.written {
@@ -96,7 +96,7 @@ func (d *Device) sightingTimer() int64 {
 		d.tick()
 	}
 	if k.storeAt != 0 && !k.isStoring && (now >= k.storeAt || d.removing) {
-		d.storeSightings()
+		d.storeHighWaterMarks()
 	}
 	if k.isStoring {
 		return k.tickAt
@@ -119,7 +119,7 @@ func (d *Device) hasWriter() bool {
 
 // tickSoon schedules a tick after the given delay, or as soon as tickInterval allows it.
 func (d *Device) tickSoon(after int64) {
-	if k := &d.seen; k.isActive && k.tickAt == 0 {
+	if k := &d.highWater; k.isActive && k.tickAt == 0 {
 		k.tickAt = max(d.c.now+after, k.mayTickAt)
 		d.c.wake(k.tickAt)
 	}
@@ -139,7 +139,7 @@ func (d *Device) followTick() {
 // would otherwise stand still, because most writes need no transaction of the activity log, and those to the Secondary
 // of a pair never do.
 func (d *Device) tick() {
-	k, now := &d.seen, d.c.now
+	k, now := &d.highWater, d.c.now
 	k.tickAt, k.mayTickAt, k.mayStoreAt, k.hadWriter = 0, now-now%tickGrid+tickInterval, 0, false
 	if d.written != k.written {
 		k.written = d.written
@@ -153,23 +153,23 @@ func (d *Device) tick() {
 	}
 	if d.takesPart() && d.record.rules.InForce() {
 		k.countsUp = true
-		d.storeSightingsAt(now)
+		d.storeHighWaterMarksAt(now)
 		d.c.markRulesDue()
 	}
 }
 
 // noteHighWaterMark has the mark of a node's disk stored. A node that is meant to have no disk stores none, because it
 // could not tell when an administrator has rolled back all disks.
-func (d *Device) noteSighting(node uint8, s sighting) {
-	if k := &d.seen; k.isActive && !d.client && s.Disk != 0 && s != k.disks[node] {
+func (d *Device) noteHighWaterMark(node uint8, s highWaterMark) {
+	if k := &d.highWater; k.isActive && !d.client && s.Disk != 0 && s != k.disks[node] {
 		k.disks[node] = s
-		d.storeSightingsAt(max(d.c.now+gatherTime, k.mayStoreAt))
+		d.storeHighWaterMarksAt(max(d.c.now+gatherTime, k.mayStoreAt))
 	}
 }
 
-// storeSightingsAt has the file stored at the given time, or earlier.
-func (d *Device) storeSightingsAt(at int64) {
-	if k := &d.seen; d.c.cfg.KeepsVotes && !d.removed {
+// storeHighWaterMarksAt has the file stored at the given time, or earlier.
+func (d *Device) storeHighWaterMarksAt(at int64) {
+	if k := &d.highWater; d.c.cfg.KeepsVotes && !d.removed {
 		if d.removing {
 			at = d.c.now
 		}
@@ -178,20 +178,20 @@ func (d *Device) storeSightingsAt(at int64) {
 	}
 }
 
-func (d *Device) storeSightings() {
-	k := &d.seen
-	s := storedSightings{d.record.rules.Counters(k.countsUp), k.disks}
+func (d *Device) storeHighWaterMarks() {
+	k := &d.highWater
+	s := storedHighWaterMarks{d.record.rules.Counters(k.countsUp), k.disks}
 	if !k.countsUp {
 		k.mayStoreAt = d.c.now + tickInterval
 	}
 	k.storeAt, k.countsUp, k.isStoring, k.storing = 0, false, true, s.counters.Own
-	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), Of: OfSightings, Data: s.encode()})
+	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), Of: OfHighWaterMarks, Data: s.encode()})
 }
 
 // highWaterMarksStored handles the shell's answer to a store. A store that has failed is not repeated, so that an idle
 // volume stays idle. The next store has everything.
-func (d *Device) sightingsStored(ok bool) {
-	if k := &d.seen; k.isStoring {
+func (d *Device) highWaterMarksStored(ok bool) {
+	if k := &d.highWater; k.isStoring {
 		k.isStoring = false
 		if ok {
 			d.record.rules.CounterStored(k.storing)
@@ -199,24 +199,26 @@ func (d *Device) sightingsStored(ok bool) {
 	}
 }
 
-// hasSightingsToStore reports whether a store of the file is due or under way.
-func (d *Device) hasSightingsToStore() bool { return d.seen.isStoring || d.seen.storeAt != 0 }
+// hasHighWaterMarksToStore reports whether a store of the file is due or under way.
+func (d *Device) hasHighWaterMarksToStore() bool {
+	return d.highWater.isStoring || d.highWater.storeAt != 0
+}
 
 // The file has the counter of our own vote, and then an entry for each node of which anything is known. An entry has
 // the node-id, the counter of that node's vote, and the high-water mark of its disk. All numbers are big-endian.
 const (
-	ownCounterSize    = 48
-	sightingEntrySize = 1 + 12 + sightingSize
+	ownCounterSize     = 48
+	highWaterEntrySize = 1 + 12 + highWaterMarkSize
 )
 
-func (s *storedSightings) encode() []byte {
+func (s *storedHighWaterMarks) encode() []byte {
 	be, own := binary.BigEndian, &s.counters.Own
-	b := appendCounter(make([]byte, 0, ownCounterSize+4*sightingEntrySize), record.Counter{Identity: own.Identity, Count: own.Latest})
+	b := appendCounter(make([]byte, 0, ownCounterSize+4*highWaterEntrySize), record.Counter{Identity: own.Identity, Count: own.Latest})
 	b = be.AppendUint64(be.AppendUint64(b, own.LeapFrom), own.LeapTo)
-	b = be.AppendUint32(be.AppendUint64(be.AppendUint64(b, uint64(own.Kept)), uint64(own.Has.Term)), own.Has.Number)
+	b = be.AppendUint32(be.AppendUint64(be.AppendUint64(b, uint64(own.StoredPromise)), uint64(own.StoredRecord.Term)), own.StoredRecord.Number)
 	for node, disk := range s.disks {
-		if vote := s.counters.Seen[node]; vote != (record.Counter{}) || disk.Tally != (actlog.Tally{}) {
-			var body [sightingSize]byte
+		if vote := s.counters.Seen[node]; vote != (record.Counter{}) || disk.Seq != (actlog.Seq{}) {
+			var body [highWaterMarkSize]byte
 			disk.put(body[:])
 			b = append(appendCounter(append(b, uint8(node)), vote), body[:]...)
 		}
@@ -228,28 +230,28 @@ func appendCounter(b []byte, c record.Counter) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(b, uint32(c.Identity)), c.Count)
 }
 
-func counterIn(b []byte) record.Counter {
+func decodeCounter(b []byte) record.Counter {
 	return record.Counter{Identity: record.Identity(binary.BigEndian.Uint32(b)), Count: binary.BigEndian.Uint64(b[4:])}
 }
 
 // decode reads a file. No bytes stand for a node that has seen nothing.
-func (s *storedSightings) decode(b []byte) error {
+func (s *storedHighWaterMarks) decode(b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}
-	if len(b) < ownCounterSize || (len(b)-ownCounterSize)%sightingEntrySize != 0 {
+	if len(b) < ownCounterSize || (len(b)-ownCounterSize)%highWaterEntrySize != 0 {
 		return fmt.Errorf("they cannot have %d bytes", len(b))
 	}
-	be, own := binary.BigEndian, counterIn(b)
+	be, own := binary.BigEndian, decodeCounter(b)
 	s.counters.Own = record.OwnCounter{Identity: own.Identity,
 		Latest: own.Count, LeapFrom: be.Uint64(b[12:]), LeapTo: be.Uint64(b[20:]),
-		Kept: record.Term(be.Uint64(b[28:])), Has: record.Position{Term: record.Term(be.Uint64(b[36:])), Number: be.Uint32(b[44:])}}
-	for b = b[ownCounterSize:]; len(b) > 0; b = b[sightingEntrySize:] {
+		StoredPromise: record.Term(be.Uint64(b[28:])), StoredRecord: record.Position{Term: record.Term(be.Uint64(b[36:])), Number: be.Uint32(b[44:])}}
+	for b = b[ownCounterSize:]; len(b) > 0; b = b[highWaterEntrySize:] {
 		node := int(b[0])
 		if node >= len(s.disks) {
 			return fmt.Errorf("they name the node-id %d", node)
 		}
-		s.counters.Seen[node], s.disks[node] = counterIn(b[1:]), sightingIn(b[13:])
+		s.counters.Seen[node], s.disks[node] = decodeCounter(b[1:]), decodeHighWaterMark(b[13:])
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 
 // readConfirmation counts the rounds that were begun and completed for a Secondary's reads. Request.readRound is the
 // round that a read waits for.
-type inquiry struct {
+type readConfirmation struct {
 	asked, answered uint64
 	peers           nodes.Set // The peers that were asked in the last round.
 }
@@ -27,28 +27,28 @@ func (d *Device) confirmRead(r *Request) bool {
 	if !d.recorded() {
 		return true
 	}
-	q := &d.record.inquiry
-	if r.question == 0 {
-		r.question = q.asked + 1
+	q := &d.record.readConfirmation
+	if r.readRound == 0 {
+		r.readRound = q.asked + 1
 	}
-	isAnswered := r.question <= q.answered
+	isAnswered := r.readRound <= q.answered
 	if !isAnswered && q.answered == q.asked {
 		q.asked++
 		d.askForReaders()
 	}
-	isOld := d.disk == state.UpToDate && !d.isCurrent(d.lineage.Current()) // Its resync is about to begin.
-	return isAnswered && !isOld && !d.c.cluster.rulesDue                   // The rules may be about to make our data Outdated.
+	isOld := d.disk == state.UpToDate && !d.isCurrent(d.gens.Current()) // Its resync is about to begin.
+	return isAnswered && !isOld && !d.c.cluster.rulesDue                // The rules may be about to make our data Outdated.
 }
 
 func (d *Device) askForReaders() {
-	d.record.inquiry.peers = d.memberSet()
+	d.record.readConfirmation.peers = d.memberSet()
 	d.askMembers()
 }
 
 // collectAnswersForReaders completes the running round when a majority has answered. A peer that has joined since may
 // have reported before the reads arrived, so the round is then repeated.
 func (d *Device) collectAnswersForReaders() {
-	q := &d.record.inquiry
+	q := &d.record.readConfirmation
 	if q.answered == q.asked {
 		return
 	}

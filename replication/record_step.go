@@ -3,10 +3,10 @@ package replication
 import (
 	"errors"
 
-	"github.com/urbd/urbd/replication/internal/lineage"
+	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/record"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -22,7 +22,7 @@ type recordState struct {
 	rules  record.Node
 	ending record.Ending
 
-	inquiry inquiry
+	readConfirmation readConfirmation
 
 	added      bool // The volume was added to a Primary, which has not been elected for it yet.
 	unserved   bool // The volume was added to a Primary, and has not yet had data that applications may see.
@@ -43,20 +43,20 @@ type recordState struct {
 }
 
 // voteReports is the state of the P_VOTE exchange about a volume on the present connection.
-type reports struct {
+type voteReports struct {
 	sent     record.Report
 	sends    bool   // We have sent a report on the data stream, so later reports may use the control stream.
 	received uint64 // The serial number of the last report that we have accepted from the peer.
 	ticks    uint32 // Report.Ticks of that report.
 
-	held *record.Report // The last report of a witness, until the rules may hear it: see hearHeldReport.
+	held *record.Report // The last report of a witness, until the rules may hear it: see hearHeldVoteReport.
 }
 
 // plainGen is a current UUID without the bit that tells the role.
 func plainGen(id uint64) uint64 { return id &^ uuid.PrimaryBit }
 
-// startLedger gives a new volume the vote that the shell has found for it.
-func (d *Device) startLedger(stored []byte) {
+// startRecord gives a new volume the vote that the shell has found for it.
+func (d *Device) startRecord(stored []byte) {
 	c := d.c
 	var vote record.Vote
 	if stored != nil {
@@ -148,8 +148,8 @@ func (d *Device) diskFacts() record.DiskFacts {
 		return record.DiskFacts{}
 	}
 	rules := &d.record.rules
-	_, gen, excused := d.store.LastStored()
-	f := record.DiskFacts{Gen: plainGen(gen), Alike: d.c.self(), Apart: excused, IsDoubted: d.doubtsDisk(),
+	_, gen, excluded := d.store.LastStored()
+	f := record.DiskFacts{Gen: plainGen(gen), Alike: d.c.self(), Apart: excluded, IsSuspect: d.suspectsOwnDisk(),
 		Unconfigured: nodes.Of(d.unconfigured()...)}
 	for node := range md.MaxNodes {
 		isBehind := d.store.Peer(node).BitmapIndex >= 0 && d.bitmapUUID(node) != 0 && uuid.Same(f.Gen, d.store.Generation())
@@ -158,12 +158,12 @@ func (d *Device) diskFacts() record.DiskFacts {
 	if !rules.InForce() || rules.Newest().Names(f.Gen) {
 		return f
 	}
-	descent := d.descent()
-	f.IsNew = d.hasNewDisk() || !descent.HasAncestors()
-	f.StemsFromRecord = uuid.Same(f.Gen, descent.Current) && descent.Stems(rules.Newest().Gen)
-	f.StemsFromVote = rules.Remembered().Gen != 0 && descent.Stems(rules.Remembered().Gen)
+	ancestry := d.ancestry()
+	f.IsNew = d.hasNewDisk() || !ancestry.HasAncestors()
+	f.DescendsFromRecord = uuid.Same(f.Gen, ancestry.Current) && ancestry.DescendsFrom(rules.Newest().Gen)
+	f.DescendsFromVote = rules.Remembered().Gen != 0 && ancestry.DescendsFrom(rules.Remembered().Gen)
 	for p := range d.members() {
-		if theirs := p.peerStanding(); theirs.Disk >= state.Inconsistent && uuid.Same(theirs.Gen, f.Gen) {
+		if theirs := p.peerReport(); theirs.Disk >= state.Inconsistent && uuid.Same(theirs.Gen, f.Gen) {
 			f.Alike |= p.conn.node()
 		}
 	}
@@ -172,9 +172,9 @@ func (d *Device) diskFacts() record.DiskFacts {
 
 // recordFacts collects what the rules need to know.
 func (d *Device) recordFacts() record.Facts {
-	c, pl := d.c, &d.place
-	f := record.Facts{Now: c.now, Wish: d.recordWish(), Fits: d.recordObstacle() == "" && len(c.joining) == 0,
-		Mesh: d.configuredNodes(), Members: d.memberSet(), NoData: !pl.leads, MayJoin: c.optionsAllowTwoPrimaries(), Disk: d.diskFacts()}
+	c, cs := d.c, &d.cluster
+	f := record.Facts{Now: c.now, Wish: d.recordIntent(), AllowsRecord: d.recordObstacle() == "" && len(c.joining) == 0,
+		Mesh: d.configuredNodes(), Members: d.memberSet(), NoData: !cs.leads, MayJoin: c.optionsAllowTwoPrimaries(), Disk: d.diskFacts()}
 	if d.client {
 		f.TieBreakers = c.self()
 	} else {
@@ -197,14 +197,14 @@ func (d *Device) recordFacts() record.Facts {
 		f.Disks |= unknown
 		f.Spare = d.spareVoters(&f)
 	}
-	if pl.leads && !pl.awaitsFollowers && d.hasData() && d.generationIsStable() && d.isCurrent(d.lineage.Exposed()) && d.lineage.Stage() != lineage.Storing {
-		f.Shown = plainGen(d.lineage.Exposed())
+	if cs.leads && !cs.awaitsFollowers && d.hasData() && d.generationIsStable() && d.isCurrent(d.gens.Exposed()) && d.gens.Stage() != generation.Storing {
+		f.Shown = plainGen(d.gens.Exposed())
 	}
-	if f.Wish == record.Tend && !d.recorded() && d.allDisksAreEqual() {
-		f.Shown = plainGen(d.lineage.Current())
+	if f.Wish == record.Maintain && !d.recorded() && d.allDisksAreEqual() {
+		f.Shown = plainGen(d.gens.Current())
 	}
-	if d.lineage.Stage() == lineage.Asking && d.mayBeNext(d.lineage.Drawn()) {
-		f.Fresh = plainGen(d.lineage.Drawn())
+	if d.gens.Stage() == generation.Asking && d.mayBeNext(d.gens.Drawn()) {
+		f.Fresh = plainGen(d.gens.Drawn())
 	}
 	return f
 }
@@ -212,22 +212,22 @@ func (d *Device) recordFacts() record.Facts {
 // allDisksAreEqual reports whether all disks are connected, UpToDate, and stable in our generation.
 func (d *Device) allDisksAreEqual() bool {
 	differs := func(p *PeerDevice) bool {
-		theirs := p.peerStanding()
-		return !p.client() && (p.disk != state.UpToDate || !theirs.Is(standing.Firm) || !uuid.Same(theirs.Gen, d.lineage.Current()))
+		theirs := p.peerReport()
+		return !p.client() && (p.disk != state.UpToDate || !theirs.Is(peerreport.Durable) || !uuid.Same(theirs.Gen, d.gens.Current()))
 	}
 	return d.disk == state.UpToDate && d.stateIsOnDisk() && d.seesAll() && !d.anyMember(differs)
 }
 
-func (d *Device) recordWish() record.Wish {
+func (d *Device) recordIntent() record.Wish {
 	switch c := d.c; {
 	case d.record.added && d.record.rules.Replaced() && !c.isReplaced():
-		return record.Rise // The record is older than the volume on this node, so we stand for election.
+		return record.BecomePrimary // The record is older than the volume on this node, so we stand for election.
 	case c.inUse():
-		return record.Stay
+		return record.StayPrimary
 	case c.electing > 0:
-		return record.Rise
+		return record.BecomePrimary
 	case c.cluster.knownPrimaries == 0 && !c.cluster.primaryLost && c.returningPrimaries == 0:
-		return record.Tend
+		return record.Maintain
 	}
 	return record.Follow
 }
@@ -240,10 +240,10 @@ func (d *Device) stepRecord() {
 		l.unserved = false
 		return
 	}
-	d.forgetLostReports()
+	d.forgetLostVoteReports()
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.net.Witness {
-			p.hearHeldReport()
+			p.hearHeldVoteReport()
 		}
 	}
 	d.traceLostVote()
@@ -287,11 +287,11 @@ func (d *Device) stepRecord() {
 	}
 }
 
-// forgetLostReports makes the record's rules forget the reports that came over connections which have ended.
-func (d *Device) forgetLostReports() {
+// forgetLostVoteReports makes the record's rules forget the reports that came over connections which have ended.
+func (d *Device) forgetLostVoteReports() {
 	lost := d.record.rules.Heard()
 	for _, p := range d.peerDevices() {
-		if p != nil && p.conn.usable() && p.exchange().reports.received != 0 {
+		if p != nil && p.conn.usable() && p.exchange().voteReports.received != 0 {
 			lost &^= p.conn.node()
 		}
 	}
@@ -310,7 +310,7 @@ func (d *Device) recordTimer() int64 {
 	d.c.wake(d.hangTimer())
 	at := minNonZero(d.record.rules.NextTimer(), d.owedWritesDue())
 	if l := &d.record; l.rules.Storing() && !l.verdict.minority && !l.rules.Elected() && d.recorded() {
-		at = minNonZero(at, l.storingSince+voteStorePatience)
+		at = minNonZero(at, l.storingSince+voteStoreTimeout)
 	}
 	if !d.record.asksWitness {
 		at = minNonZero(at, d.witnessLeaseDue())
@@ -328,8 +328,8 @@ func (c *Core) voteStored(cmd *Command) {
 	case d == nil:
 	case cmd.Of == OfGeneration:
 		d.rememberedIsStored(!cmd.Unstored)
-	case cmd.Of == OfSightings:
-		d.sightingsStored(!cmd.Unstored)
+	case cmd.Of == OfHighWaterMarks:
+		d.highWaterMarksStored(!cmd.Unstored)
 	case d.record.rules.Storing():
 		d.record.rules.Stored(!cmd.Unstored, c.now)
 		if d.record.rules.HasUncountedVote() {
@@ -343,29 +343,29 @@ func (c *Core) voteStored(cmd *Command) {
 // sendVoteReport sends our vote report in a P_VOTE. A report goes on the data stream before each P_STATE, so that a
 // peer knows of the record before it acts on the state. Other changes go on the control stream, where they do not wait
 // behind writes.
-func (p *PeerDevice) sendReport(stream wire.Stream) {
-	d, r := p.dev, &p.exchange().reports
+func (p *PeerDevice) sendVoteReport(stream wire.Stream) {
+	d, r := p.dev, &p.exchange().voteReports
 	if !d.takesPart() || !p.conn.keepsRecords() || stream == wire.Control && !r.sends {
 		return
 	}
 	report := d.record.rules.ReportTo(int(p.conn.peer))
-	report.Ticks = d.seen.ticks
+	report.Ticks = d.highWater.ticks
 	if p.conn.net.Witness && !d.record.asksWitness {
 		report.Ask = 0
 	}
-	if stream == wire.Control && !p.isWorthTelling(report) {
+	if stream == wire.Control && !p.voteReportHasChanged(report) {
 		return
 	}
-	d.c.reports++
+	d.c.voteSerial++
 	r.sent, r.sends = report, true
-	p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)
+	p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.voteSerial)
 }
 
 // voteReportHasChanged reports whether a vote report differs from the last one on this connection. On the link of a
 // witness the echo of a counter is no change: the peer has sent that counter on this very connection, so it cannot be
 // behind it.
-func (p *PeerDevice) isWorthTelling(report record.Report) bool {
-	sent := &p.exchange().reports.sent
+func (p *PeerDevice) voteReportHasChanged(report record.Report) bool {
+	sent := &p.exchange().voteReports.sent
 	if p.conn.onlyCarriesVotes() {
 		report.Seen = sent.Seen
 	}
@@ -373,16 +373,16 @@ func (p *PeerDevice) isWorthTelling(report record.Report) bool {
 }
 
 // sendVoteReports sends our vote report to each connected peer that does not have its latest version.
-func (d *Device) tellRecord() {
+func (d *Device) sendVoteReports() {
 	for _, p := range d.peerDevices() {
 		switch {
 		case p == nil || !p.conn.usable():
 		case !d.takesPart():
-			p.withdrawWish()
-		case p.exchange().reports.sends:
-			p.sendReport(wire.Control)
+			p.withdrawRecordSupport()
+		case p.exchange().voteReports.sends:
+			p.sendVoteReport(wire.Control)
 		case p.established():
-			p.sendReport(wire.Data)
+			p.sendVoteReport(wire.Data)
 		}
 	}
 }
@@ -393,26 +393,26 @@ func (c *Core) onVote(n *Connection, p *PeerDevice, ev *Event) error {
 		return errors.New("it was not agreed on, or is of no volume")
 	}
 	report, serial, err := record.DecodeReport(ev.Packet.Bytes)
-	r := &p.exchange().reports
+	r := &p.exchange().voteReports
 	if err != nil || serial <= r.received {
 		return err
 	}
-	p.dev.forgetLostReports()
+	p.dev.forgetLostVoteReports()
 	r.received = serial
 	if n.net.Witness {
-		return p.takeWitnessReport(report)
+		return p.takeWitnessVoteReport(report)
 	}
-	p.hearReport(&report)
+	p.hearVoteReport(&report)
 	return nil
 }
 
 // hearVoteReport passes a peer's vote report to the rules.
-func (p *PeerDevice) hearReport(report *record.Report) {
-	d, n, r := p.dev, p.conn, &p.exchange().reports
+func (p *PeerDevice) hearVoteReport(report *record.Report) {
+	d, n, r := p.dev, p.conn, &p.exchange().voteReports
 	seen := d.record.rules.Seen(int(n.peer))
 	d.record.rules.Hear(int(n.peer), report)
 	if d.record.rules.Seen(int(n.peer)) != seen {
-		d.storeSightingsAt(d.c.now + gatherTime)
+		d.storeHighWaterMarksAt(d.c.now + gatherTime)
 	}
 	if report.Ticks != r.ticks {
 		r.ticks = report.Ticks

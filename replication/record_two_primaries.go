@@ -53,7 +53,7 @@ func (n *Connection) allowsTwoPrimaries() bool {
 }
 
 // hasOtherPrimary reports whether the peer gets the writes of a Primary other than us, or is such a Primary.
-func (p *PeerDevice) hasOtherPrimary() bool { return p.peerStanding().Writers&^p.dev.c.self() != 0 }
+func (p *PeerDevice) hasOtherPrimary() bool { return p.peerReport().Writers&^p.dev.c.self() != 0 }
 
 // isLeftBehind reports whether we were one of two Primaries, and the other has gone on without us.
 func (d *Device) isLeftBehind() bool {
@@ -75,14 +75,14 @@ func (d *Device) leaveOtherPrimarysNodes() {
 	}
 }
 
-// blockingPatience is how long a Primary without a majority may hold up the writes of its partner, in ns.
-const blockingPatience = 5e9
+// blockedPartnerTimeout is how long a Primary without a majority may hold up the writes of its partner, in ns.
+const blockedPartnerTimeout = 5e9
 
 // blockedPartner returns the other Primary if it has quorum, and waits for a generation that we have drawn and cannot
 // begin for want of a majority. Otherwise it returns nil.
 func (d *Device) blockedPartner() *PeerDevice {
 	r := d.record.rules.Newest()
-	if !d.record.verdict.minority || !d.place.leads || r.Next == 0 || !uuid9.IsChild(r.Next, d.lineage.Exposed(), int(d.c.cfg.NodeID)) {
+	if !d.record.verdict.minority || !d.cluster.leads || r.Next == 0 || !uuid9.IsChild(r.Next, d.gens.Exposed(), int(d.c.cfg.NodeID)) {
 		return nil
 	}
 	for p := range d.members() {
@@ -93,7 +93,7 @@ func (d *Device) blockedPartner() *PeerDevice {
 	return nil
 }
 
-// leaveBlockedPartner ends the connection to the Primary that blockedPartner returns, after blockingPatience. That
+// leaveBlockedPartner ends the connection to the Primary that blockedPartner returns, after blockedPartnerTimeout. That
 // Primary then goes on without us (rule Separation), and may itself begin the generation that it was waiting for.
 func (d *Device) leaveBlockedPartner() {
 	c, l := d.c, &d.record
@@ -101,7 +101,7 @@ func (d *Device) leaveBlockedPartner() {
 	case p == nil:
 		l.blocksUntil = 0
 	case l.blocksUntil == 0:
-		l.blocksUntil = c.now + blockingPatience
+		l.blocksUntil = c.now + blockedPartnerTimeout
 		c.whenOrAt(l.blocksUntil, func() bool { return l.blocksUntil == 0 }, c.markRulesDue)
 	case c.now >= l.blocksUntil:
 		p.conn.connectAnew("this Primary has no quorum, and holds up the writes of the other one: connecting anew")
@@ -111,7 +111,7 @@ func (d *Device) leaveBlockedPartner() {
 // recordAllowsWrite reports whether the Primary may begin a write now.
 func (d *Device) recordAllowsWrite() bool {
 	receivers := d.memberSet() &^ d.c.witnesses() // A witness acknowledges no write, so no write waits for it (rule Loyalty).
-	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.record.rules.MayWrite(plainGen(d.lineage.Exposed()), receivers)
+	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.record.rules.MayWrite(plainGen(d.gens.Exposed()), receivers)
 }
 
 // owesPartnersWrites reports whether we have gone on without our partner, and the peer has yet to finish that partner's
@@ -154,11 +154,11 @@ func (d *Device) owedWritesDue() (due int64) {
 // hasDataOfFormerPartner reports whether the peer's disk has gone on with the other of two Primaries, which may have been
 // demoted or lost since. The record tells that those data are current, and that their Primary has not replaced us.
 func (p *PeerDevice) hasDataOfFormerPartner() bool {
-	d, rules, theirs := p.dev, &p.dev.record.rules, p.peerStanding()
+	d, rules, theirs := p.dev, &p.dev.record.rules, p.peerReport()
 	if !d.recorded() || d.wasReplaced() || !rules.IsCurrent(plainGen(theirs.Gen), false) {
 		return false
 	}
-	return p.isPastExposed() || theirs.Whole() && isDrawnByOther(theirs.Gen, d.lineage.Exposed(), rules.Newest().Primaries(), d.c.cfg.NodeID)
+	return p.isPastExposed() || theirs.IsConsistent() && isDrawnByOther(theirs.Gen, d.gens.Exposed(), rules.Newest().Primaries(), d.c.cfg.NodeID)
 }
 
 // isDrawnByOther reports whether one of the given Primaries other than primary has drawn gen to follow parent.
@@ -172,7 +172,7 @@ func isDrawnByOther(gen, parent uint64, primaries nodes.Set, primary uint8) (dra
 // even if that node has no disk, because it may meanwhile take other disks to one that we have drawn.
 func (d *Device) lostPartner() {
 	if d.recorded() && d.c.role == state.Primary {
-		d.lineage.PartnerLost()
+		d.gens.PartnerLost()
 	}
 }
 

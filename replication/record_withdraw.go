@@ -4,12 +4,12 @@ import "github.com/urbd/urbd/transport/wire"
 
 // withdrawRecordSupport tells a peer that our options no longer allow a record, if our last vote report said that they
 // do. A volume that never had a record sends no more reports then, so the peer would go on believing that we want one.
-func (p *PeerDevice) withdrawWish() {
-	if p.talk == nil || p.dev.removed || p.talk.reports.sent.Mesh == 0 {
+func (p *PeerDevice) withdrawRecordSupport() {
+	if p.exchanged == nil || p.dev.removed || p.exchanged.voteReports.sent.Mesh == 0 {
 		return
 	}
-	r := &p.talk.reports
+	r := &p.exchanged.voteReports
 	r.sent.Mesh = 0
-	p.dev.c.reports++
-	p.sendOn(wire.Control, wire.PVote).Packet.Bytes = r.sent.Encode(p.dev.c.reports)
+	p.dev.c.voteSerial++
+	p.sendOn(wire.Control, wire.PVote).Packet.Bytes = r.sent.Encode(p.dev.c.voteSerial)
 }

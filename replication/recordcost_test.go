@@ -64,7 +64,7 @@ func TestWriteUnderARecordAllocatesNothing(t *testing.T) {
 			primary := newRecordedPrimary(t, client, cache)
 			primary.load(20000, 32, OpWrite, 4096)
 			for _, x := range []*twin{primary, primary.peer, primary.third} {
-				x.c.vols[0].seen.tickAt = x.now + 3600e9 // A tick sends reports, however many writes there are.
+				x.c.vols[0].highWater.tickAt = x.now + 3600e9 // A tick sends reports, however many writes there are.
 			}
 			before := primary.peer.c.Status().Devices[0].Written
 			if n := testing.AllocsPerRun(10, func() { primary.load(1000, 32, OpWrite, 4096) }); n >= 1 {

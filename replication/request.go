@@ -24,24 +24,24 @@ type Request struct {
 	done     bool // The request was completed to ublk, so its tag is no longer ours.
 	used     bool
 
-	inAL        bool // The request holds references on its extents in the activity log.
-	inTL        bool
-	active      bool // Its range is in dev.active, under the handle iv.
-	hold        bool // Its completion waits for the superblock or for a new generation.
-	peerHasIt   bool // A peer with an UpToDate disk has done the request. A resync target does not count.
-	ahead       bool // Our disk has the write, but another Primary has refused it, so it must be retried.
-	mustFail    bool // The request was retried without quorum, so no generation or record covers it.
-	alone       bool // We went on without the peers that it was sent to, or without the cache that held it.
-	failed      bool // This is a read that the local disk could not serve.
-	leftToPeers bool // This is a flush that was left to the peers.
-	frozen      bool // The request was kept while I/O was suspended.
-	lacked      bool // A peer that has since been removed did not get the write.
-	wasRefused  bool // A peer has refused the write in favour of its own.
-	inTurn      bool // This is a large range that counts in the present turn; see request_range.go.
-	isAdmitted  bool // The shell has answered an AccessQuery while this read waited.
-	tries       uint8
-	mendWaits   uint8  // How often this read has waited for a repair.
-	refusedBy   uint32 // A bit for each node-id that could not serve this read.
+	inAL         bool // The request holds references on its extents in the activity log.
+	inTL         bool
+	active       bool // Its range is in dev.active, under the handle iv.
+	hold         bool // Its completion waits for the superblock or for a new generation.
+	peerHasIt    bool // A peer with an UpToDate disk has done the request. A resync target does not count.
+	lostConflict bool // Our disk has the write, but another Primary has refused it, so it must be retried.
+	mustFail     bool // The request was retried without quorum, so no generation or record covers it.
+	alone        bool // We went on without the peers that it was sent to, or without the cache that held it.
+	failed       bool // This is a read that the local disk could not serve.
+	leftToPeers  bool // This is a flush that was left to the peers.
+	frozen       bool // The request was kept while I/O was suspended.
+	lacked       bool // A peer that has since been removed did not get the write.
+	wasRefused   bool // A peer has refused the write in favour of its own.
+	inTurn       bool // This is a large range that counts in the present turn; see request_range.go.
+	isAdmitted   bool // The shell has answered an AccessQuery while this read waited.
+	tries        uint8
+	repairWaits  uint8  // How often this read has waited for a repair.
+	refusedBy    uint32 // A bit for each node-id that could not serve this read.
 
 	local rq
 	net   [MaxPeers]rq
@@ -54,7 +54,7 @@ type Request struct {
 	ticket actlog.Ticket
 	start  int64
 	// readRound is the round of confirmations that a read on a Secondary waits for, or 0; see record_read.go.
-	question uint64
+	readRound uint64
 	// winnerComesIn is the session with a peer that has refused this write in favour of its own. It is nil unless that
 	// winning write has yet to arrive.
 	winnerComesIn *session.Session
@@ -80,10 +80,10 @@ func (r *Request) isWrite() bool {
 // requestPool holds the requests of a resource. It allocates a slab whenever more requests are in flight
 // than ever before. Most resources never need a second slab.
 type requestPool struct {
-	reqs []*Request // All requests that have ever been used.
-	free []uint32   // The indices of the free ones among them.
-	slab []Request  // Requests that are allocated and have never been used.
-	most int        // The limit on the number of requests.
+	reqs  []*Request // All requests that have ever been used.
+	free  []uint32   // The indices of the free ones among them.
+	slab  []Request  // Requests that are allocated and have never been used.
+	limit int        // The limit on the number of requests.
 
 	spare []*folded
 }
@@ -94,10 +94,10 @@ const requestsKept = 4096
 const requestSlab = 256
 
 // grow allows n more requests.
-func (p *requestPool) grow(n uint32) { p.most += int(n) }
+func (p *requestPool) grow(n uint32) { p.limit += int(n) }
 
 // left returns how many more requests can be taken.
-func (p *requestPool) left() int { return p.most - len(p.reqs) + len(p.free) }
+func (p *requestPool) left() int { return p.limit - len(p.reqs) + len(p.free) }
 
 func (p *requestPool) take() *Request {
 	if len(p.free) == 0 {

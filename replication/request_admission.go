@@ -3,8 +3,8 @@ package replication
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/internal/interval"
-	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -27,18 +27,18 @@ func (c *Core) onRequest(ev *Event) {
 	r.dev, r.tag, r.op, r.fua, r.mayUnmap = d, ev.Tag, ev.Op, ev.FUA, ev.MayUnmap
 	r.sector, r.bytes, r.start = ev.Sector, ev.Bytes, c.now
 	d.countRequest(r)
-	if d.habit.predictsFlush(r) && d.mayWriteThrough() {
+	if d.predictor.predictsFlush(r) && d.mayWriteThrough() {
 		r.fua = true
 	}
 	d.ublkRequests++
 	if !r.needsTurn() {
 		d.turns.otherCameAt = c.now
 	}
-	if r.op != OpRead && !d.door.empty() {
-		d.door.push(c, r)
+	if r.op != OpRead && !d.admission.empty() {
+		d.admission.push(c, r)
 		c.mayProceed = c.mayProceed || d.turns.holdsRanges()
 	} else if !d.admit(r) {
-		d.door.push(c, r)
+		d.admission.push(c, r)
 	}
 }
 
@@ -71,11 +71,11 @@ func (d *Device) countRequest(r *Request) {
 // its extents, or the transfer log is full. Mirrors drbd_request_prepare and inc_ap_bio.
 func (d *Device) admit(r *Request) bool {
 	c := d.c
-	if r.ahead && r.bufferIsQueued() {
+	if r.lostConflict && r.bufferIsQueued() {
 		return false
 	}
 	failIO, demoting := c.failIO && !r.mustEndFirst(), c.demoting && !r.mustEndFirst()
-	if !failIO && (c.resuming || c.suspended() || demoting || d.frozen > 0 || d.place.awaitsFollowers || d.disk == state.Negotiating || d.lineage.HoldsWrites() && r.op != OpRead) {
+	if !failIO && (c.resuming || c.suspended() || demoting || d.frozen > 0 || d.cluster.awaitsFollowers || d.disk == state.Negotiating || d.gens.HoldsWrites() && r.op != OpRead) {
 		return false
 	}
 	if c.role != state.Primary || failIO || r.failsForQuorum() || r.end() > d.size {
@@ -120,18 +120,18 @@ func (d *Device) admit(r *Request) bool {
 // range could leave the replicas different, and a resync of the range could overwrite the new data with old
 // ones. A write of another Primary counts as in progress while it may still be on its way to a third node.
 func (d *Device) roomForWrite(r *Request) bool {
-	if d.place.pendingPeerAcks > 0 && d.contested(r.sector, r.end(), nil) {
+	if d.cluster.pendingPeerAcks > 0 && d.hasPendingWrite(r.sector, r.end(), nil) {
 		return false
 	}
 	return !r.awaitsWinner() && !d.active.Overlaps(r.sector, r.end(), interval.Any)
 }
 
-// openDoor admits the waiting requests in the order of their arrival. Once one of them has to wait, the
+// admitWaiting admits the waiting requests in the order of their arrival. Once one of them has to wait, the
 // writes and flushes behind it wait too, unless it is a range that waits for its turn. Reads may pass.
-func (d *Device) openDoor() {
+func (d *Device) admitWaiting() {
 	blocked := false
-	d.door.filter(d.c, func(r *Request) bool {
-		if r.tag == look.Tag {
+	d.admission.filter(d.c, func(r *Request) bool {
+		if r.tag == compare.Tag {
 			return !d.c.refuseRepeat(r)
 		}
 		if blocked && r.op != OpRead && !r.mustEndFirst() {

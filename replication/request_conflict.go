@@ -197,13 +197,13 @@ func (c *Core) retryPostponed(r *Request) {
 	}
 	r.local &^= postponed
 	again := c.successor(r)
-	again.ahead = true
+	again.lostConflict = true
 	if r.dev.disk >= state.Inconsistent && !r.dev.active.Overlaps(r.sector, r.end(), interval.PeerWrite) {
 		// Only with a disk do we wait for the winner. Without one we may have refused it before this answer
 		// came.
 		again.wasRefused, again.winnerComesIn = r.wasRefused, r.winnerComesIn
 	}
-	r.dev.door.push(c, again)
+	r.dev.admission.push(c, again)
 	c.mayProceed = true
 	c.completeIfDone(r)
 }
@@ -230,7 +230,7 @@ func (r *Request) awaitsWinner() bool {
 // winnerCame notes that a peer's write to the range has arrived. Our writes that lost to it may be retried
 // after it.
 func (d *Device) winnerCame(from, end unit.Sector) {
-	for i := d.door.head; i >= 0; i = d.c.reqs.reqs[i].link {
+	for i := d.admission.head; i >= 0; i = d.c.reqs.reqs[i].link {
 		if r := d.c.reqs.reqs[i]; r.winnerComesIn != nil && r.sector < end && from < r.end() {
 			r.winnerComesIn, d.c.mayProceed = nil, true
 		}
@@ -240,9 +240,9 @@ func (d *Device) winnerCame(from, end unit.Sector) {
 // hasUnrepeatedWrite reports whether our disk has a write in the range that no peer has, because the write lost a conflict
 // and waits for its retry. A verify would report a difference that is about to disappear.
 func (d *Device) hasUnrepeatedWrite(from, end unit.Sector) (found bool) {
-	for i := d.door.head; i >= 0; i = d.c.reqs.reqs[i].link {
+	for i := d.admission.head; i >= 0; i = d.c.reqs.reqs[i].link {
 		r := d.c.reqs.reqs[i]
-		found = found || r.ahead && r.sector < end && from < r.end()
+		found = found || r.lostConflict && r.sector < end && from < r.end()
 	}
 	return found
 }
@@ -252,7 +252,7 @@ func (d *Device) hasUnrepeatedWrite(from, end unit.Sector) (found bool) {
 // log does not count any more when the command has ended.
 func (r *Request) mustEndFirst() bool {
 	c := r.dev.c
-	return r.ahead && c.demoting && !c.suspended()
+	return r.lostConflict && c.demoting && !c.suspended()
 }
 
 // failsForQuorum reports whether a request must not begin because there is no quorum. A write that lost a
@@ -262,7 +262,7 @@ func (r *Request) mustEndFirst() bool {
 // Without that repetition, which a forced demotion does not stop either, disks with equal stamps would differ without a
 // bit (invariants DirtyBits and StampOrder). The write fails even if quorum is back by then, because no generation has
 // begun for it (invariant CompleteGeneration).
-func (r *Request) failsForQuorum() bool { return r.dev.c.failsWithoutQuorum() && !r.ahead }
+func (r *Request) failsForQuorum() bool { return r.dev.c.failsWithoutQuorum() && !r.lostConflict }
 
 // markUnrepeated sets the bits of a write that lost a conflict and fails before it was tried again.
 func (r *Request) markUnrepeated() {

@@ -252,7 +252,7 @@ func TestLoserHasRefusedWinner(t *testing.T) {
 	}
 	r.control(wire.Packet{Code: wire.PRetryWrite, Sector: 8, Size: 8192, BlockID: k.BlockID, Seq: 2})
 	if again := r.last(wire.PData); again.BlockID == k.BlockID || again.Sector != 8 {
-		t.Errorf("not tried again: %d in the admission queue", r.d().door.n)
+		t.Errorf("not tried again: %d in the admission queue", r.d().admission.n)
 	}
 }
 

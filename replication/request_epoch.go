@@ -31,7 +31,7 @@ func (c *Core) countInEpoch(r *Request) {
 	c.owePeerAck(r)
 	c.epoch.writes++
 	if c.epoch.writes == 1 && !c.epochPerAnswer() {
-		c.epoch.began, c.epoch.until, c.epoch.unfolded = c.now, c.now+epochLife, 0
+		c.epoch.began, c.epoch.until, c.epoch.unfolded = c.now, c.now+epochLifetime, 0
 	}
 	limit := uint32(requestsKept / 2)
 	for _, n := range c.connections() {
@@ -73,8 +73,8 @@ func swap32(v uint32) uint32 {
 // barrierDelay is the longest delay of a barrier or its ack, in ns. flushBarrierDelay is the shorter limit after a
 // flush: what is stable here should soon be stable on the peer too, even if its disk has a cache and ours has none.
 const (
-	epochRest = 2e6
-	flushRest = 5e5
+	barrierDelay      = 2e6
+	flushBarrierDelay = 5e5
 )
 
 // closeEpochs sends the barriers that are due. An epoch other than the current one has no writes left to
@@ -91,7 +91,7 @@ func (c *Core) closeEpochs() {
 			continue
 		}
 		if rest && n.session.OwesBarrier(c.epoch.number) && !n.net.TwoPrimaries {
-			if until := n.session.DelayBarrier(c.now + epochRest); c.now < until {
+			if until := n.session.DelayBarrier(c.now + barrierDelay); c.now < until {
 				c.wake(until)
 				continue
 			}
@@ -105,7 +105,7 @@ func (c *Core) closeEpochs() {
 // flushEpoch closes the current epoch for an application's flush that does not wait for the peers.
 func (c *Core) flushEpoch() {
 	c.nextEpoch()
-	end := c.now + flushRest
+	end := c.now + flushBarrierDelay
 	for _, n := range c.connections() {
 		if n != nil && n.oldest.some {
 			n.session.FlushAnswered()
@@ -116,10 +116,10 @@ func (c *Core) flushEpoch() {
 	}
 }
 
-// epochLife is how long an epoch stays open, in ns, if only a flush would end it and it is not folded
+// epochLifetime is how long an epoch stays open, in ns, if only a flush would end it and it is not folded
 // (request_log_fold.go). Its writes keep their places in the transfer log that long. The time is not shorter because a
 // kernel peer holds back the next writes while its disk flushes.
-const epochLife = 1e8
+const epochLifetime = 1e8
 
 // endEpochAtAnswer ends the epoch of a write that is being answered, if the application may count on the peers doing
 // its next writes only after this one. An epoch without a timer also ends, because nothing else would end it.
@@ -185,7 +185,7 @@ func (c *Core) barriersAreUrgent() bool {
 		return true
 	}
 	for _, d := range c.vols {
-		if !d.door.empty() || d.mustFlush() && c.epochPerAnswer() {
+		if !d.admission.empty() || d.mustFlush() && c.epochPerAnswer() {
 			return true
 		}
 	}
@@ -200,7 +200,7 @@ func (q *recvEpochs) finishSoon() {
 		return
 	}
 	if q.due == 0 {
-		q.due = q.conn.c.now + epochRest
+		q.due = q.conn.c.now + barrierDelay
 	}
 }
 

@@ -20,9 +20,9 @@ func written(t *testing.T, volatile bool) *rig {
 }
 
 // A barrier is delayed until the next write, and is sent just before it.
-func TestBarrierRests(t *testing.T) {
+func TestBarrierIsDelayed(t *testing.T) {
 	r := written(t, false)
-	if r.count(wire.PBarrier) != 0 || r.c.NextTimer() != r.now+epochRest {
+	if r.count(wire.PBarrier) != 0 || r.c.NextTimer() != r.now+barrierDelay {
 		t.Fatalf("%d barriers, next timer in %d ns", r.count(wire.PBarrier), r.c.NextTimer()-r.now)
 	}
 	before := len(r.sent)
@@ -35,13 +35,13 @@ func TestBarrierRests(t *testing.T) {
 // A barrier is not delayed for long, and not at all if something waits for it.
 func TestBarrierGoes(t *testing.T) {
 	for name, then := range map[string]func(*rig){
-		"after a while": func(r *rig) { r.now += epochRest; r.step(Event{Kind: EvTick}) },
+		"after a while": func(r *rig) { r.now += barrierDelay; r.step(Event{Kind: EvTick}) },
 		"after a flush": func(r *rig) {
 			r.request(OpFlush, 3, 0, 0)
-			if r.c.NextTimer() != r.now+flushRest || !r.completed(3) {
+			if r.c.NextTimer() != r.now+flushBarrierDelay || !r.completed(3) {
 				t.Errorf("next timer in %d ns, completed %v", r.c.NextTimer()-r.now, r.completed(3))
 			}
-			r.now += flushRest
+			r.now += flushBarrierDelay
 			r.step(Event{Kind: EvTick})
 		},
 		"command":  func(r *rig) { r.command(Command{Kind: CmdSuspendIO}) },
@@ -64,7 +64,7 @@ func TestBarrierGoes(t *testing.T) {
 
 // drained returns a Secondary that has got a write, and then its barrier together with the next write. The first write
 // is done unless held is true.
-func rested(t *testing.T, proto Protocol, hold bool) *rig {
+func drained(t *testing.T, proto Protocol, hold bool) *rig {
 	r := newRig(t)
 	r.net.Protocol = proto
 	r.pair()
@@ -82,9 +82,9 @@ func rested(t *testing.T, proto Protocol, hold bool) *rig {
 }
 
 // A barrier ack goes out with the ack of the write that came behind the barrier.
-func TestBarrierAckRests(t *testing.T) {
-	r := rested(t, ProtocolC, true)
-	if r.count(wire.PBarrierAck) != 0 || r.c.NextTimer() != r.now+epochRest {
+func TestBarrierAckIsDelayed(t *testing.T) {
+	r := drained(t, ProtocolC, true)
+	if r.count(wire.PBarrierAck) != 0 || r.c.NextTimer() != r.now+barrierDelay {
 		t.Fatalf("%d barrier acks, next timer in %d ns", r.count(wire.PBarrierAck), r.c.NextTimer()-r.now)
 	}
 	r.step(Event{Kind: EvDiskDone, ID: r.ios[0].ID})
@@ -96,16 +96,16 @@ func TestBarrierAckRests(t *testing.T) {
 // A barrier ack is not delayed for long. It is not delayed at all if no write is in progress, or if a write waits for
 // the end of the epoch.
 func TestBarrierAckGoes(t *testing.T) {
-	r := rested(t, ProtocolC, true)
-	r.now += epochRest
+	r := drained(t, ProtocolC, true)
+	r.now += barrierDelay
 	r.step(Event{Kind: EvTick})
 	if r.count(wire.PBarrierAck) != 1 {
 		t.Error("it rests for ever")
 	}
-	if r := rested(t, ProtocolA, true); r.count(wire.PBarrierAck) != 1 || len(r.ios) != 1 {
+	if r := drained(t, ProtocolA, true); r.count(wire.PBarrierAck) != 1 || len(r.ios) != 1 {
 		t.Errorf("protocol A: %d barrier acks, %d writes", r.count(wire.PBarrierAck), len(r.ios))
 	}
-	r = rested(t, ProtocolC, false)
+	r = drained(t, ProtocolC, false)
 	r.data(wire.Packet{Code: wire.PBarrier, Barrier: 8})
 	if r.count(wire.PBarrierAck) != 2 {
 		t.Errorf("%d barrier acks, 2 epochs are over", r.count(wire.PBarrierAck))

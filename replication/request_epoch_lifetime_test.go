@@ -63,12 +63,12 @@ func TestEpochLastsUntilFlush(t *testing.T) {
 func TestEpochEndsByItself(t *testing.T) {
 	r := flushingPair(t, ProtocolC)
 	r.written(0)
-	r.now += epochLife + epochRest
+	r.now += epochLifetime + barrierDelay
 	r.step(Event{Kind: EvTick})
-	r.now += epochRest
+	r.now += barrierDelay
 	r.step(Event{Kind: EvTick})
 	if n := r.barriers(); n != 1 {
-		t.Errorf("%d barriers after %v ms", n, (epochLife+2*epochRest)/1e6)
+		t.Errorf("%d barriers after %v ms", n, (epochLifetime+2*barrierDelay)/1e6)
 	}
 }
 

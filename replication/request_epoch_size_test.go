@@ -119,7 +119,7 @@ func TestFailedGenerationIsNoSuccess(t *testing.T) {
 }
 
 // A request that starts in Ready, and not in Step, has its ack timer armed.
-func TestAckTimerOfARequestFromTheDoor(t *testing.T) {
+func TestAckTimerOfAQueuedRequest(t *testing.T) {
 	r := newRig(t)
 	r.net.Timeout, r.net.KoCount = 10, 2
 	r.pair()

@@ -12,10 +12,10 @@ package replication
 // and the disk has nothing else to do. Without FUA their next writes are queued before that flush. This effect shows
 // only if all writers get FUA, so FUA is always tried on all writes of a round.
 
-// flushHabit decides whether writes get FUA, from how long requests have lately taken with and without it.
-type flushHabit struct {
+// flushPredictor decides whether writes get FUA, from how long requests have lately taken with and without it.
+type flushPredictor struct {
 	writes uint8 // Writes without FUA since the last flush, counted up to 2.
-	streak uint8 // Consecutive flushes before which FUA would have paid, counted up to habitAfter.
+	streak uint8 // Consecutive flushes before which FUA would have paid, counted up to streakNeeded.
 
 	flushes uint32 // How many flushes have followed a write.
 
@@ -29,8 +29,8 @@ type flushHabit struct {
 }
 
 const (
-	habitAfter = 4  // After this many flushes in a row at which FUA would have paid, writes get FUA.
-	mostRounds = 32 // An application that has stopped flushing gets FUA for no more rounds than these.
+	streakNeeded = 4  // After this many flushes in a row at which FUA would have paid, writes get FUA.
+	maxRounds    = 32 // An application that has stopped flushing gets FUA for no more rounds than these.
 
 	// A commit that has begun with FUA keeps it for this many more rounds than would pay. A single write without FUA
 	// gives the flush all its work, and with concurrent writers a commit often has one round more than the last.
@@ -43,35 +43,35 @@ const (
 )
 
 // predictsFlush records a new request, and reports whether it is a write that should get FUA for the next flush.
-func (h *flushHabit) predictsFlush(r *Request) bool {
+func (h *flushPredictor) predictsFlush(r *Request) bool {
 	switch {
 	case r.op == OpFlush:
 		h.noteFlush()
 	case r.op == OpRead || r.fua:
 	case r.op == OpWrite:
 		h.writes = min(h.writes+1, 2)
-		return h.streak == habitAfter && h.goesOn()
+		return h.streak == streakNeeded && h.goesOn()
 	default: // No ack says that a discard is stable, so the next flush has work in any case.
-		h.writes, h.rounds = 2, mostRounds+1
+		h.writes, h.rounds = 2, maxRounds+1
 	}
 	return false
 }
 
 // goesOn reports whether the commit that is under way still gets FUA. A trial of FUA ends after spareRounds, even if
 // none of its writes could be measured.
-func (h *flushHabit) goesOn() bool {
+func (h *flushPredictor) goesOn() bool {
 	if h.rounds < spareRounds {
 		return h.pays(1)
 	}
-	return h.writes == 1 || h.withFUA != 0 && h.rounds < mostRounds && h.pays(h.rounds+1-spareRounds)
+	return h.writes == 1 || h.withFUA != 0 && h.rounds < maxRounds && h.pays(h.rounds+1-spareRounds)
 }
 
-func (h *flushHabit) noteFlush() {
+func (h *flushPredictor) noteFlush() {
 	if h.writes == 0 {
 		return
 	}
 	if h.pays(max(h.rounds, 1)) {
-		h.streak = min(h.streak+1, habitAfter)
+		h.streak = min(h.streak+1, streakNeeded)
 	} else {
 		h.streak = 0
 	}
@@ -79,19 +79,19 @@ func (h *flushHabit) noteFlush() {
 	h.flushes++
 	if h.streak == 0 && h.flushes%triesFUAEvery == 0 {
 		h.withFUA = 0
-	} else if h.streak == habitAfter && h.flushes%triesPlainEvery == 0 {
+	} else if h.streak == streakNeeded && h.flushes%triesPlainEvery == 0 {
 		h.plain, h.flush = 0, 0
 	}
 }
 
 // pays reports whether FUA for the given number of rounds costs clearly less than the flush that it saves. While FUA
 // has not been measured the result is true, so that it is tried.
-func (h *flushHabit) pays(rounds int64) bool {
-	return h.writes == 1 || rounds <= mostRounds && rounds*(h.withFUA-h.plain) <= h.flush*3/4
+func (h *flushPredictor) pays(rounds int64) bool {
+	return h.writes == 1 || rounds <= maxRounds && rounds*(h.withFUA-h.plain) <= h.flush*3/4
 }
 
 // answered measures a request. A write that has waited for the activity log tells nothing about FUA.
-func (h *flushHabit) answered(r *Request, now int64) {
+func (h *flushPredictor) answered(r *Request, now int64) {
 	took := now - r.start
 	switch {
 	case r.op == OpFlush:

@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// spindle is a disk that does one thing at a time, below a flushHabit. As in Linux, a write with FUA is a write and then a
+// spindle is a disk that does one thing at a time, below a flushPredictor. As in Linux, a write with FUA is a write and then a
 // flush, and all who wait while a flush is under way share the next one. An application's flush is that of a peer, which
 // first waits for the writes that were sent before it.
 type spindle struct {
-	flushHabit
+	flushPredictor
 	write, flush int64
 
 	now      int64

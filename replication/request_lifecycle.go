@@ -17,7 +17,7 @@ func (c *Core) mod(r *Request, p *PeerDevice, ev reqEvent) {
 		return
 	}
 	was := *s
-	c.cfg.Seen.request(ev, was)
+	c.cfg.Coverage.request(ev, was)
 	*s = *s&^rule.clear | rule.set
 	c.modSpecial(r, p, ev, was)
 	p.count(r, was, *s)
@@ -90,11 +90,11 @@ func (p *PeerDevice) missed(r *Request) {
 		p.rs.TargetMissedWrite()
 	}
 	if d := p.dev; d.c.isCluster() && r.isWrite() {
-		p.noteMissedWrite(d.place.stamp.At)
+		p.noteMissedWrite(d.cluster.stamp.At)
 		// If the write was already answered, the peer may have lost an answered write. Normally a new
 		// generation records that. If none may begin, as after secondary --force, our disk has to win within
 		// this generation, like that of a crashed Primary.
-		if r.done && !d.beginGenerationIfDue() && d.lineage.IsDue() && p.conn.net.Protocol != ProtocolC && d.disk == state.UpToDate {
+		if r.done && !d.beginGenerationIfDue() && d.gens.IsDue() && p.conn.net.Protocol != ProtocolC && d.disk == state.UpToDate {
 			d.crashed = true
 		}
 	}
@@ -202,16 +202,16 @@ func (c *Core) complete(r *Request) bool {
 	if !ok && r.op == OpRead {
 		return c.retryRead(r)
 	}
-	if c.isCluster() && r.op != OpRead && (!ok || !all && d.lineage.IsDue() && !d.mayGoOnAlone()) {
+	if c.isCluster() && r.op != OpRead && (!ok || !all && d.gens.IsDue() && !d.mayGoOnAlone()) {
 		ok = false
-		if !c.failIO && (c.suspended() || d.place.awaitsFollowers) {
-			c.backToDoor(r) // The write is sent again later, to the peers that are there then.
+		if !c.failIO && (c.suspended() || d.cluster.awaitsFollowers) {
+			c.requeue(r) // The write is sent again later, to the peers that are there then.
 			return false
 		}
 	}
-	if ok && !doneHere && r.op != OpRead && d.lacksReport() {
-		if ok = false; d.reportMayCome() {
-			d.holdForReport(r)
+	if ok && !doneHere && r.op != OpRead && d.lacksLeftBehindAck() {
+		if ok = false; d.leftBehindAckMayCome() {
+			d.holdForLeftBehindAck(r)
 			return false
 		}
 	}
@@ -224,7 +224,7 @@ func (c *Core) complete(r *Request) bool {
 	}
 	if ok && !all && r.isWrite() && c.isCluster() && r.isLackedByGoodDisk() {
 		if ok = false; !c.failIO {
-			c.backToDoor(r)
+			c.requeue(r)
 			return false
 		}
 	}
@@ -232,7 +232,7 @@ func (c *Core) complete(r *Request) bool {
 		r.errno = errIO
 	}
 	if ok && r.isWrite() && !mine && !r.isOnLostDisk() {
-		d.lineage.DiskMissedWrite()
+		d.gens.DiskMissedWrite()
 	}
 	if r.isWrite() {
 		if ok && !r.peerHasIt {
@@ -272,13 +272,13 @@ func (c *Core) tryStartAnew(r *Request) bool {
 	case c.waitsForData() && !d.hasData():
 		return c.awaitData(r)
 	case r.frozen && d.hasData():
-		c.backToDoor(r)
+		c.requeue(r)
 	case r.alone && c.isCluster() && d.hasData():
-		c.backToDoor(r) // We have gone over to data that lack the request, although no disk has refused it.
+		c.requeue(r) // We have gone over to data that lack the request, although no disk has refused it.
 	case r.op == OpFlush && d.disk < state.UpToDate && d.upToDatePeer() != nil:
-		c.backToDoor(r) // Our disk failed the flush, so the peer's disk counts now.
+		c.requeue(r) // Our disk failed the flush, so the peer's disk counts now.
 	case r.leftToPeers && d.disk == state.UpToDate:
-		c.backToDoor(r) // The peers that were to flush are gone, but a resync has made our disk good.
+		c.requeue(r) // The peers that were to flush are gone, but a resync has made our disk good.
 	default:
 		return false
 	}
@@ -288,7 +288,7 @@ func (c *Core) tryStartAnew(r *Request) bool {
 // answer lists the request's completion for ublk.
 func (c *Core) answer(r *Request) {
 	r.done = true
-	r.dev.habit.answered(r, c.now)
+	r.dev.predictor.answered(r, c.now)
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0
 	c.endInterval(r)
 	if r.inTurn && r.dev.endPiece(r) {
@@ -310,7 +310,7 @@ func (c *Core) answer(r *Request) {
 
 // finish answers and frees a request that never started.
 func (c *Core) finish(r *Request) {
-	if r.ahead {
+	if r.lostConflict {
 		r.markUnrepeated()
 	}
 	c.answer(r)
@@ -376,7 +376,7 @@ func (c *Core) endAL(r *Request) {
 //
 // In a cluster the write is marked toward each peer whose connection is just ending, unless that peer has reported it
 // stable. The second attempt may never happen, and the disks would then differ without a bit (invariant DirtyBits).
-func (c *Core) backToDoor(r *Request) {
+func (c *Core) requeue(r *Request) {
 	d := r.dev
 	if c.owesBarrierAck(r) && c.reqs.left() > 0 {
 		r.keepNoMore()
@@ -393,7 +393,7 @@ func (c *Core) backToDoor(r *Request) {
 	c.release(r)
 	r.forgetNet()
 	r.local, r.hold, r.frozen, r.peerHasIt, r.alone, r.tries = 0, false, false, false, false, 0
-	d.door.push(c, r)
+	d.admission.push(c, r)
 	c.mayProceed = true
 }
 

@@ -13,8 +13,8 @@ import (
 // report on each write, nor with a kernel, which keeps each write until its epoch ends.
 
 const (
-	foldEvery    = 256 // The epoch is folded after this many further writes.
-	epochLongest = 5e9 // In ns. It is limited because a lost connection costs a resync of all that the epoch wrote.
+	foldEvery        = 256 // The epoch is folded after this many further writes.
+	maxEpochLifetime = 5e9 // In ns. It is limited because a lost connection costs a resync of all that the epoch wrote.
 )
 
 // foldEpoch folds the open epoch when it has grown or its time is up. If that removed any writes, or a write
@@ -39,7 +39,7 @@ func (c *Core) foldEpoch() {
 	}
 	e.unfolded = e.writes
 	if e.writes < before || isBusy {
-		e.until = min(c.now+epochLife, e.began+epochLongest)
+		e.until = min(c.now+epochLifetime, e.began+maxEpochLifetime)
 	}
 }
 

@@ -43,7 +43,7 @@ type rangeTurns struct {
 
 	began, ended int64
 	overhead     int64 // What a turn takes however small it is, for the link and the activity logs.
-	restUntil    int64 // No turn begins before this time. It is 0 if there is no such pause.
+	pauseUntil   int64 // No turn begins before this time. It is 0 if there is no such pause.
 	otherCameAt  int64 // When the last request came that needed no turn.
 }
 
@@ -51,7 +51,7 @@ type rangeTurns struct {
 func (r *Request) needsTurn() bool { return r.bytes > largestPlainRange && !r.inTurn }
 
 // holdsRanges reports whether requests may be in the admission queue only because they wait for their turn.
-func (t *rangeTurns) holdsRanges() bool { return t.running > 0 || t.restUntil != 0 }
+func (t *rangeTurns) holdsRanges() bool { return t.running > 0 || t.pauseUntil != 0 }
 
 // takeTurn reports whether a large range may start now. If so, it cuts off what has to wait for a later turn.
 func (d *Device) takeTurn(r *Request) bool {
@@ -60,14 +60,14 @@ func (d *Device) takeTurn(r *Request) bool {
 	case t.running > 0 && (t.begun >= t.size || t.op != r.op):
 		return false
 	case t.running > 0:
-	case now < t.restUntil:
-		d.c.wake(t.restUntil)
+	case now < t.pauseUntil:
+		d.c.wake(t.pauseUntil)
 		return false
 	default:
 		if t.op != r.op || t.size == 0 || now-t.ended > 10*loneTurn {
 			t.op, t.size = r.op, smallestTurn
 		}
-		t.began, t.begun, t.restUntil = now, 0, 0
+		t.began, t.begun, t.pauseUntil = now, 0, 0
 	}
 	piece := min(d.pieceOf(r, max(t.size-t.begun, smallestTurn)), d.c.largestRange(r.op))
 	r.bytes, r.rest, r.inTurn = piece, r.bytes-piece, true
@@ -115,7 +115,7 @@ func (d *Device) endPiece(r *Request) (goesOn bool) {
 	rest := d.c.reqs.take()
 	rest.dev, rest.tag, rest.op, rest.fua, rest.mayUnmap = d, r.tag, r.op, r.fua, r.mayUnmap
 	rest.sector, rest.bytes, rest.start = r.end(), r.rest, d.c.now
-	d.door.pushFront(rest)
+	d.admission.pushFront(rest)
 	d.c.mayProceed = true
 	return true
 }
@@ -128,7 +128,7 @@ func (d *Device) endTurn() {
 	if t.otherCameAt != 0 && now-t.otherCameAt < took+loneTurn {
 		aim = sharedTurn
 		if t.otherCameAt >= t.ended {
-			t.restUntil = now + min(took, loneTurn)
+			t.pauseUntil = now + min(took, loneTurn)
 		}
 	}
 	t.ended, d.c.mayProceed = now, true
@@ -152,8 +152,8 @@ func (d *Device) endTurn() {
 
 // turnTimer ends the pause between two turns. It returns the next deadline, or 0.
 func (d *Device) turnTimer() int64 {
-	if d.c.now >= d.turns.restUntil {
-		d.turns.restUntil, d.c.mayProceed = 0, true
+	if d.c.now >= d.turns.pauseUntil {
+		d.turns.pauseUntil, d.c.mayProceed = 0, true
 	}
-	return d.turns.restUntil
+	return d.turns.pauseUntil
 }

@@ -45,13 +45,13 @@ func (c *Core) awaitData(r *Request) bool {
 	switch {
 	case c.failIO || !c.inUse():
 		return false
-	case c.isCluster() && (c.suspended() || r.dev.place.awaitsFollowers):
+	case c.isCluster() && (c.suspended() || r.dev.cluster.awaitsFollowers):
 	case c.waitsForData() && r.dev.lacksData():
 		c.request("no data accessible", func(s *resource.State) { s.Susp |= SuspNoData })
 	default:
 		return false
 	}
-	c.backToDoor(r)
+	c.requeue(r)
 	return true
 }
 
@@ -112,7 +112,7 @@ func (c *Core) retryRead(r *Request) bool {
 	p := cmp.Or(d.readPeerExcept(nodes.Set(r.refusedBy)), d.readPeer())
 	switch {
 	case r.tries > maxReadTries, r.failed && p == nil:
-		if c.awaitMend(r) {
+		if c.awaitRepair(r) {
 			return false
 		}
 		r.errno = errIO

@@ -29,7 +29,7 @@ func (c *Core) suspendIO(cmd *Command) {
 func (c *Core) quiet() bool {
 	waiting := 0
 	for _, d := range c.vols {
-		waiting += d.ublkRequests - d.door.n
+		waiting += d.ublkRequests - d.admission.n
 	}
 	c.tl.walk(func(r *Request) bool {
 		if !r.done && r.kept() && r.local&localPending == 0 {
@@ -55,7 +55,7 @@ func (c *Core) failFrozen() {
 		return true
 	})
 	for _, d := range c.vols {
-		if d.lineage.IsDue() && !c.isCluster() {
+		if d.gens.IsDue() && !c.isCluster() {
 			d.dropDueGeneration()
 		}
 	}
@@ -96,7 +96,7 @@ func (d *Device) dropDueGeneration() {
 		}
 	}
 	if !staysDue {
-		d.lineage.PrimaryGaveUp()
+		d.gens.PrimaryGaveUp()
 	}
 }
 
@@ -199,7 +199,7 @@ func (r *Request) eachKept(f func(*PeerDevice)) {
 func (c *Core) forgetNewUUIDs() {
 	for _, d := range c.vols {
 		if d.lacking() == 0 && !c.isCluster() {
-			d.lineage.PeersReturned()
+			d.gens.PeersReturned()
 		}
 	}
 }
@@ -214,7 +214,7 @@ func (c *Core) resendOne(r *Request, p *PeerDevice) {
 		was := *s
 		*s = 0
 		p.count(r, was, 0)
-		c.backToDoor(r)
+		c.requeue(r)
 	case r.op == OpFlush && !p.wasRestarted():
 		c.mod(r, p, barrierAcked) // The epochs that the flush waited for are being sent again, or were stable.
 	case r.isWrite() && p.wantsData():
@@ -232,7 +232,7 @@ func (c *Core) resendOne(r *Request, p *PeerDevice) {
 // wasRestarted reports whether the peer says that it has crashed. It may then have lost writes that it had
 // not reported stable, which matters if we have no disk ourselves.
 func (p *PeerDevice) wasRestarted() bool {
-	said, ok := p.dev.lineage.Heard(int(p.conn.peer))
+	said, ok := p.dev.gens.Heard(int(p.conn.peer))
 	return ok && said.Flags&uuid.FlagCrashedPrimary != 0
 }
 
@@ -241,7 +241,7 @@ func (p *PeerDevice) wasRestarted() bool {
 func (c *Core) resumeFrozen() {
 	c.forgetNewUUIDs()
 	for _, d := range c.vols {
-		if !c.isCluster() && d.lineage.TakeDue() && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
+		if !c.isCluster() && d.gens.TakeDue() && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
 			d.newCurrentUUID(nil)
 		}
 	}

@@ -29,12 +29,12 @@ func (c *Core) admitWriteInCluster(r *Request) bool {
 	case c.failIO && !r.mustEndFirst() || r.failsForQuorum():
 		r.errno = errIO
 		c.finish(r)
-	case d.place.awaitsFollowers || d.beginGenerationIfDue() || d.recorded() && d.consultRecord(r):
-		c.backToDoor(r)
+	case d.cluster.awaitsFollowers || d.beginGenerationIfDue() || d.recorded() && d.consultRecord(r):
+		c.requeue(r)
 	case !d.hasData():
 		c.noData(r)
 	default:
-		r.mustFail = r.ahead && c.noQuorum
+		r.mustFail = r.lostConflict && c.noQuorum
 		return true
 	}
 	return false
@@ -89,7 +89,7 @@ func (c *Core) replicate(r *Request) (remote bool) {
 			p.sendOutOfSync(r)
 		}
 	}
-	d.place.stamp.At++
+	d.cluster.stamp.At++
 	d.markMissed(r)
 	return remote
 }
@@ -101,7 +101,7 @@ func (d *Device) markMissed(r *Request) {
 		if p != nil && r.net[i]&netMask == 0 {
 			p.setOutOfSync(r.sector, r.sectors())
 			p.traffic.Overtake(r.span())
-			p.noteMissedWrite(d.place.stamp.At)
+			p.noteMissedWrite(d.cluster.stamp.At)
 		}
 	}
 	d.markAbsent(r.sector, r.sectors())

@@ -23,7 +23,7 @@ const rsRequest = 128 << 10
 func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
 	p.traffic.Answered(r.sectors())
 	p.rs.ComeBack()
-	bitMayBeUnstored := p.dev.c.isCluster() && p.conn.sendsStandings() && (p.rs.HasUnstoredMarks() || p.dev.place.marksBeingSaved > 0)
+	bitMayBeUnstored := p.dev.c.isCluster() && p.conn.sendsReports() && (p.rs.HasUnstoredMarks() || p.dev.cluster.marksBeingSaved > 0)
 	switch {
 	case ack && p.repl > state.Established && !bitMayBeUnstored:
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
@@ -33,7 +33,7 @@ func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
 	}
 	p.traffic.CloseRequest(r.idx)
 	p.dev.c.putPeerReq(r)
-	p.more()
+	p.continueResync()
 }
 
 // resyncTimer makes the requests of a tick when it is due, and returns the time of the next tick. Mirrors
@@ -49,12 +49,12 @@ func (p *PeerDevice) resyncTimer() int64 {
 		s.TickAsSource(now, p.weight())
 		p.paceTick()
 	case p.conf.automatic():
-		s.TickAutomatic(now, p.weight(), p.mostRequests(), p.conf.rateLimit())
+		s.TickAutomatic(now, p.weight(), p.maxRequests(), p.conf.rateLimit())
 	default:
 		control := p.control()
 		s.TickControlled(now, p.weight(), &control)
 	}
-	p.more()
+	p.continueResync()
 	if !p.isResyncRunning() {
 		return 0
 	}
@@ -112,13 +112,13 @@ func (p *PeerDevice) nextRequest() bool {
 		end := min(p.runEnd(run.First, run.IsZero), run.Limit)
 		s.Pass(end)
 		from, to := run.First.Sector(), min(end.Sector(), d.size)
-		if d.active.Overlaps(from, to, interval.Any) || p.contested(from, to) {
+		if d.active.Overlaps(from, to, interval.Any) || p.hasPendingWrite(from, to) {
 			s.ComeBack() // Applications are writing there, so try again in the next pass.
 			continue
 		}
 		r := c.takePeerReq(p, prRequest)
 		r.op, r.sector, r.bytes, r.id = OpWrite, from, uint32((to - from).Bytes()), wire.IDSyncer
-		r.life, r.askedAt = &s.Life, c.now
+		r.lifetime, r.askedAt = &s.Lifetime, c.now
 		r.take(interval.Request)
 		p.traffic.OpenRequest(r.idx, to-from)
 		s.Asked(to - from)
@@ -182,7 +182,7 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 	p.traffic.Answered(r.sectors())
 	p.rs.GotBlocks(r.sectors(), op == OpDiscard)
 	p.recvSect += uint64(r.sectors())
-	mustSave, mustLog := p.rs.CoverMarks(d.place.writers != 0)
+	mustSave, mustLog := p.rs.CoverMarks(d.cluster.writers != 0)
 	if mustSave {
 		d.saveMarks()
 	}
@@ -192,7 +192,7 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 	}
 	c.releasePeerReq(r)
 	r.kind, r.op, r.buf = prRSWrite, op, ev.Buf
-	r.guessed = r.guessesOfAnswer()
+	r.crashDirty = r.crashDirtyOfAnswer()
 	r.wantAL = mustLog && d.needsAL()
 	ev.Buf = 0
 	p.unacked++
@@ -231,12 +231,12 @@ func (c *Core) resyncWritten(r *peerReq, ok bool) {
 		p.sendAck(p.conn.negAckResync(), r.sector, r.bytes, r.id)
 	}
 	c.putPeerReq(r)
-	p.more()
+	p.continueResync()
 }
 
-// more continues the resync after a request has ended. It makes new requests if the tick's credit allows,
+// continueResync continues the resync after a request has ended. It makes new requests if the tick's credit allows,
 // and ends the resync if nothing is left.
-func (p *PeerDevice) more() {
+func (p *PeerDevice) continueResync() {
 	if p.rs.IsActive() && p.repl == state.SyncTarget {
 		p.makeRequests()
 	}
@@ -320,7 +320,7 @@ func (c *Core) onNegRSDReply(n *Connection, p *PeerDevice, ev *Event) error {
 	p.traffic.Answered(r.sectors())
 	p.traffic.CloseRequest(r.idx)
 	c.putPeerReq(r)
-	p.more()
+	p.continueResync()
 	return nil
 }
 
@@ -345,6 +345,6 @@ func (c *Core) onIsInSync(n *Connection, p *PeerDevice, ev *Event) error {
 	p.rs.Arrived(r.sectors())
 	p.traffic.CloseRequest(r.idx)
 	c.putPeerReq(r)
-	p.more()
+	p.continueResync()
 	return nil
 }

@@ -3,8 +3,8 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -16,19 +16,19 @@ import (
 
 // owesOffer reports whether we have to offer the peer a resync.
 func (p *PeerDevice) owesOffer() bool {
-	kin, ok := p.kin()
+	relation, ok := p.relation()
 	if !ok || p.slot < 0 || p.dev.leaving {
 		return false
 	}
 	w := p.exchange()
 	if p.conn.decidesResyncsItself() {
-		return w.kernel.AwaitsOffer(p.dev.disk, kin)
+		return w.kernel.AwaitsOffer(p.dev.disk, relation)
 	}
-	if !w.hasStanding || !standing.MayTake(&w.heard, kin.Mirror()) {
+	if !w.hasReport || !peerreport.MayTake(&w.heard, relation.Mirror()) {
 		return false
 	}
-	mine := p.ourStanding()
-	return standing.Gives(&mine, &w.heard, kin.Mirror())
+	mine := p.ourReport()
+	return peerreport.ShouldResync(&mine, &w.heard, relation.Mirror())
 }
 
 // wantsResync reports whether we want a resync from the peer.
@@ -37,23 +37,23 @@ func (p *PeerDevice) wantsResync() bool {
 	if p.slot < 0 || !p.hasUsableData() || d.disk == state.UpToDate || d.disk < state.Inconsistent {
 		return false
 	}
-	kin, ok := p.kin()
-	if !ok || d.place.writers != d.leaders() {
+	relation, ok := p.relation()
+	if !ok || d.cluster.writers != d.leaders() {
 		return false
 	}
-	mine, theirs := p.ourStanding(), p.peerStanding()
+	mine, theirs := p.ourReport(), p.peerReport()
 	if uuid.Same(theirs.Gen, uuid.JustCreated) {
 		return false // The peer is a kernel that has skipped the initial sync, and is about to tell us so.
 	}
 	if p.conn.decidesResyncsItself() {
-		return w.kernel.Gives(&theirs, &mine, kin)
+		return w.kernel.ShouldResync(&theirs, &mine, relation)
 	}
-	return standing.Gives(&theirs, &mine, kin)
+	return peerreport.ShouldResync(&theirs, &mine, relation)
 }
 
 // hasUsableData reports whether we evaluate the peer's disk good enough to be our source.
 func (p *PeerDevice) hasUsableData() bool {
-	return p.disk == state.UpToDate || p.exchange().stopgap.wanted
+	return p.disk == state.UpToDate || p.exchange().unstableSource.wanted
 }
 
 // offerResync begins a resync with us as the source, if one is due.
@@ -73,7 +73,7 @@ func (p *PeerDevice) offerResync() {
 	if p.dev.beingResized() {
 		return // Our vote says that the bitmap may change its size. The two bitmaps of an exchange need one size.
 	}
-	if p.conn.decidesResyncsItself() && p.stabilityIsNews() {
+	if p.conn.decidesResyncsItself() && p.stabilityHasChanged() {
 		p.sendUUIDs(0) // A kernel stays Inconsistent after a resync from a source that it believes to be unstable.
 	}
 	p.chooseKindOfOffer()
@@ -94,15 +94,15 @@ func (p *PeerDevice) sendOffer() {
 	w.kernel.Resync = kernelpeer.NoResync
 	p.ov.ResyncOffered()
 	p.voidPending()
-	if p.conn.sendsStandings() {
+	if p.conn.sendsReports() {
 		p.rs.OfferedAt(d.c.now)
 	} else {
 		p.rs.Offered()
 	}
-	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: d.isFirstDay(w.said.Current),
+	target := cluster.Target{Ancestry: w.peerUUIDs, TradesOffers: p.conn.tradesOffers(), IsDayZero: d.isDayZero(w.peerUUIDs.Current),
 		HasSpareSlot: d.store.KnowsWrittenBlocks(), Resumes: p.resumesFirstResync()}
-	p.hasOfferedAll = target.IsFirstDay
-	switch target.Lacks(d.lineage.Current(), p.gen().Bitmap) {
+	p.hasOfferedAll = target.IsDayZero
+	switch target.Lacks(d.gens.Current(), p.gen().Bitmap) {
 	case cluster.MarkedBlocks:
 		p.startBitmap()
 	case cluster.WrittenBlocks:
@@ -127,8 +127,8 @@ func (p *PeerDevice) sendOffer() {
 // have cleared our bits for an earlier one whose resync was cut short, or have set none for writes that an earlier one
 // got from a third node (invariant DirtyBits).
 func (p *PeerDevice) resumesFirstResync() bool {
-	theirs := p.peerStanding()
-	return p.hasOfferedAll && theirs.Disk == state.Inconsistent && (p.conn.comparesTallies() || theirs.Is(standing.Dirty))
+	theirs := p.peerReport()
+	return p.hasOfferedAll && theirs.Disk == state.Inconsistent && (p.conn.comparesALSeqs() || theirs.Is(peerreport.Dirty))
 }
 
 // seekSource looks for a resync source if our disk lacks data, and answers the offers of the peers.
@@ -165,10 +165,10 @@ func (p *PeerDevice) keepSource() {
 	case p.repl == state.WFBitMapT && !w.offer.Replied && (!p.wantsResync() || state.Repl(p.peerRepl) == state.Ahead):
 		p.moveTo(state.Established, "no resync from this peer")
 	case !p.repl.Syncing():
-	case !p.serves() && !p.servesAsStopgap():
+	case !p.serves() && !p.servesAsUnstableSource():
 		p.moveTo(state.Established, "the source can't give all data any more")
 	default:
-		p.dev.place.partOf = p.peerStanding().Gen
+		p.dev.cluster.partialGeneration = p.peerReport().Gen
 		p.endResyncIfCaughtUp()
 	}
 }
@@ -197,7 +197,7 @@ func (p *PeerDevice) decline() {
 // offer of the peer's.
 func (p *PeerDevice) hearOfferOrReply() {
 	w := p.exchange()
-	p.metNewDisk = p.dev.isFirstDay(p.dev.lineage.Current())
+	p.metNewDisk = p.dev.isDayZero(p.dev.gens.Current())
 	means := w.offer.HearBitmap(p.repl, state.Repl(p.peerRepl), p.conn.tradesOffers())
 	if means == cluster.Accepted {
 		p.startSource()
@@ -225,22 +225,22 @@ func (p *PeerDevice) forgetIfEqual() {
 		// ResyncOffers).
 		return
 	}
-	mine, theirs := p.ourStanding(), p.peerStanding()
-	if mine.TwoWrite() && (p.mayLackWrite() || p.dev.c.anyUnreachable(mine.Writers)) {
+	mine, theirs := p.ourReport(), p.peerReport()
+	if mine.HasTwoWriters() && (p.mayLackWrite() || p.dev.c.anyUnreachable(mine.Writers)) {
 		// The bits may stem from a Primary that we or the peer have lost, perhaps unnoticed. Positions cannot
 		// show that, because each node has counted the writes of the two Primaries in an order of its own.
 		return
 	}
-	equal := standing.Forgets(&mine, &theirs, min(p.lastMarkedAt, mine.Stamp.At))
+	equal := peerreport.MayClearBits(&mine, &theirs, min(p.lastMarkedAt, mine.Stamp.At))
 	if p.conn.decidesResyncsItself() {
-		judged := theirs
-		judged.Disk = p.disk
-		marks := kernelpeer.Marks{InSameGeneration: p.dirtyInSameGeneration && p.weight() > 0, Last: p.lastMarkedAt, Pending: p.dev.place.pendingPeerAcks != 0}
-		equal = w.kernel.Forgets(&mine, &judged, marks)
+		evaluated := theirs
+		evaluated.Disk = p.disk
+		marks := kernelpeer.Marks{InSameGeneration: p.dirtyInSameGeneration && p.weight() > 0, Last: p.lastMarkedAt, Pending: p.dev.cluster.pendingPeerAcks != 0}
+		equal = w.kernel.MayClearBits(&mine, &evaluated, marks)
 	}
-	if equal && p.dev.place.mayHaveFailedWrite&p.conn.node() != 0 {
+	if equal && p.dev.cluster.mayHaveFailedWrite&p.conn.node() != 0 {
 		// A peer that keeps its bits too may have failed a write itself. Only one of the two disks gives way then.
-		if p.disk == state.UpToDate && (!theirs.Is(standing.Dirty) || p.dev.c.cfg.NodeID > p.conn.peer) {
+		if p.disk == state.UpToDate && (!theirs.Is(peerreport.Dirty) || p.dev.c.cfg.NodeID > p.conn.peer) {
 			p.dev.admitFailedWrite()
 		}
 		return
@@ -256,10 +256,10 @@ func (p *PeerDevice) forgetIfEqual() {
 
 // serves reports whether the resync from the peer can still end with equal disks.
 func (p *PeerDevice) serves() bool {
-	mine, theirs := p.ourStanding(), p.peerStanding()
-	kin, ok := p.kin()
-	return ok && (kin == uuid9.Older || kin == uuid9.Same || theirs.Is(standing.Follows)) && p.disk == state.UpToDate &&
-		!theirs.Says(standing.SinglePass) && standing.Serves(&theirs, &mine) && p.dev.place.writers == p.dev.leaders()
+	mine, theirs := p.ourReport(), p.peerReport()
+	relation, ok := p.relation()
+	return ok && (relation == uuid9.Older || relation == uuid9.Same || theirs.Is(peerreport.Follows)) && p.disk == state.UpToDate &&
+		!theirs.Says(peerreport.SinglePass) && peerreport.CanMakeEqual(&theirs, &mine) && p.dev.cluster.writers == p.dev.leaders()
 }
 
 // caughtUp reports whether our disk has all data that the source has, and gets all writes that the source
@@ -270,17 +270,17 @@ func (p *PeerDevice) caughtUp() bool {
 		return false
 	}
 	if !p.serves() {
-		return p.servesAsStopgap() // No node writes to our disk, so there is nothing else to wait for.
+		return p.servesAsUnstableSource() // No node writes to our disk, so there is nothing else to wait for.
 	}
-	if !p.sourceReportedMissedWrites() || d.awaitsWordOnEarlyWrite() {
+	if !p.sourceReportedMissedWrites() || d.awaitsPeerAckOfEarlyWrite() {
 		return false
 	}
-	source := p.peerStanding()
+	source := p.peerReport()
 	for q := range d.members() {
-		leader := q.peerStanding()
+		leader := q.peerReport()
 		switch {
 		case !q.leads():
-		case !leader.Is(standing.Feeds) || !uuid.Same(leader.Shown, source.Gen):
+		case !leader.Is(peerreport.Feeds) || !uuid.Same(leader.Shown, source.Gen):
 			return false
 		case q == p:
 		case p.sourceHasTwoWriters():
@@ -289,11 +289,11 @@ func (p *PeerDevice) caughtUp() bool {
 			if !goesWithSource || p.awaitsFlush(q) {
 				return false
 			}
-		case !p.leads() && w.hasStanding && (leader.Stamp.Line != source.Stamp.Line || leader.Stamp.At < min(w.needs, source.Stamp.At)):
+		case !p.leads() && w.hasReport && (leader.Stamp.Line != source.Stamp.Line || leader.Stamp.At < min(w.needs, source.Stamp.At)):
 			return false
 		}
 	}
-	return !d.place.leads || d.lineage.MayExpose(source.Gen) && !d.lineage.IsBeginning() && !d.place.awaitsFollowers
+	return !d.cluster.leads || d.gens.MayExpose(source.Gen) && !d.gens.IsBeginning() && !d.cluster.awaitsFollowers
 }
 
 // noteSourcePosition notes that our disk may have the content of all writes that the source has counted so far. The
@@ -317,9 +317,9 @@ func (d *Device) noteEarlyWrites() {
 	}
 }
 
-// awaitsWordOnEarlyWrite reports whether a write that noteEarlyWrites has flagged still waits for the P_PEER_ACK
+// awaitsPeerAckOfEarlyWrite reports whether a write that noteEarlyWrites has flagged still waits for the P_PEER_ACK
 // that says which nodes have it. If our resync source lacks that write, the resync has to undo it.
-func (d *Device) awaitsWordOnEarlyWrite() bool {
+func (d *Device) awaitsPeerAckOfEarlyWrite() bool {
 	for w := range d.pendingWrites(nil) {
 		if w.early {
 			return true
@@ -357,11 +357,11 @@ func (p *PeerDevice) finishTargetInCluster() {
 	d, w := p.dev, p.exchange()
 	p.reportAsTarget()
 	w.resyncFailed = p.rs.Failed() > 0
-	w.stopgap.passed = w.heard.Says(standing.SinglePass)
-	isEqual, disk := !w.resyncFailed && !w.stopgap.passed, p.disk
+	w.unstableSource.passed = w.heard.Says(peerreport.SinglePass)
+	isEqual, disk := !w.resyncFailed && !w.unstableSource.passed, p.disk
 	if isEqual {
 		p.inherit()
-		d.place.restEnds = d.c.now + resyncRest
+		d.cluster.holdoffEnds = d.c.now + resyncHoldoff
 	}
 	d.c.request("resync finished", func(s *resource.State) {
 		p.of(s).Move(state.Established)
@@ -374,57 +374,57 @@ func (p *PeerDevice) finishTargetInCluster() {
 
 // resyncHoldoff is the minimum time between the end of a resync and the start of one that repairs a failed write, in
 // ns.
-const resyncRest = 1e9
+const resyncHoldoff = 1e9
 
-// restBeforeResync puts off the resync of a disk that has failed a write just after its last resync. A resync by
+// delayResync puts off the resync of a disk that has failed a write just after its last resync. A resync by
 // checksums, or a thin resync, may succeed without writing the block. The write may then be repeated and fail
 // again, and resyncs and failed writes would alternate without a pause.
-func (d *Device) restBeforeResync() {
-	c, pl := d.c, &d.place
-	if pl.rests || c.now >= pl.restEnds {
+func (d *Device) delayResync() {
+	c, cs := d.c, &d.cluster
+	if cs.delaysResync || c.now >= cs.holdoffEnds {
 		return
 	}
-	pl.rests = true
-	c.whenOrAt(pl.restEnds, func() bool { return false }, func() {
-		pl.rests = false
+	cs.delaysResync = true
+	c.whenOrAt(cs.holdoffEnds, func() bool { return false }, func() {
+		cs.delaysResync = false
 		c.markRulesDue()
 	})
 }
 
 // inherit gives our disk the source's generations, and the stamp that goes with its data.
 func (p *PeerDevice) inherit() {
-	d, pl := p.dev, &p.dev.place
-	if d.isFirstDay(d.lineage.Current()) && !d.isFirstDay(p.exchange().said.Current) {
+	d, cs := p.dev, &p.dev.cluster
+	if d.isDayZero(d.gens.Current()) && !d.isDayZero(p.exchange().peerUUIDs.Current) {
 		p.markForUnmetDisks()
 	}
-	p.doubtThirdNodes()
+	p.suspectThirdNodes()
 	t := d.generations()
-	t.Inherit(p.exchange().said)
-	d.keepGenerations(t)
-	pl.knownCurrent, pl.partOf = p.disk == state.UpToDate, 0
-	if !pl.leads {
-		d.setStamp(p.peerStanding().Stamp)
-		if !p.conn.sendsStandings() {
-			d.restamp(standing.Counted)
+	t.Inherit(p.exchange().peerUUIDs)
+	d.setGenerations(t)
+	cs.knownCurrent, cs.partialGeneration = p.disk == state.UpToDate, 0
+	if !cs.leads {
+		d.setStamp(p.peerReport().Stamp)
+		if !p.conn.sendsReports() {
+			d.restamp(peerreport.Counted)
 		}
 	}
 	for q := range d.members() {
-		if q.leads() && !pl.leads {
-			pl.follows = true
+		if q.leads() && !cs.leads {
+			cs.follows = true
 			if !p.sourceHasTwoWriters() { // A Primary without a disk does not count the other Primary's writes.
-				d.setStamp(q.peerStanding().Stamp)
+				d.setStamp(q.peerReport().Stamp)
 			}
 		}
 		q.exchange().kernel.AfterResync(q == p)
 	}
-	if pl.follows || d.recorded() && d.isCurrent(d.lineage.Current()) || p.exchange().ruledKin == uuid9.Older {
+	if cs.follows || d.recorded() && d.isCurrent(d.gens.Current()) || p.exchange().resolvedRelation == uuid9.Older {
 		d.c.expireDiscards()
 	}
-	d.setCacheKept(!p.cacheInDoubt)
+	d.setCacheTrusted(!p.cacheIsSuspect)
 	d.invalidateAnswers()
 	for _, q := range d.peerDevices() {
 		if q != nil {
-			q.lastMarkedAt = pl.stamp.At
+			q.lastMarkedAt = cs.stamp.At
 		}
 	}
 }
@@ -456,8 +456,8 @@ func (p *PeerDevice) askFlush() {
 // isFedByAllPrimaries reports whether each connected Primary has said that it sends us its writes.
 func (d *Device) isFedByAllPrimaries() bool {
 	return !d.anyMember(func(q *PeerDevice) bool {
-		leader := q.peerStanding()
-		return q.leads() && !leader.Is(standing.Feeds)
+		leader := q.peerReport()
+		return q.leads() && !leader.Is(peerreport.Feeds)
 	})
 }
 
@@ -482,7 +482,7 @@ func (p *PeerDevice) sourceReportedMissedWrites() bool {
 				return false
 			}
 		case p.leads():
-		case w.hasStanding && !w.heard.IsSureOf(max(q.exchange().fedFrom, min(w.missed, q.peerStanding().Stamp.At))) || p.awaitsFlush(q):
+		case w.hasReport && !w.heard.HasTracked(max(q.exchange().fedFrom, min(w.missed, q.peerReport().Stamp.At))) || p.awaitsFlush(q):
 			return false
 		}
 	}
@@ -492,7 +492,7 @@ func (p *PeerDevice) sourceReportedMissedWrites() bool {
 // sourceHasTwoWriters reports whether two Primaries write to our resync source, the source is urbd, and we are neither
 // of the Primaries.
 func (p *PeerDevice) sourceHasTwoWriters() bool {
-	return p.conn.sendsStandings() && p.exchange().heard.TwoWrite() && !p.dev.place.leads
+	return p.conn.sendsReports() && p.exchange().heard.HasTwoWriters() && !p.dev.cluster.leads
 }
 
 // awaitsFlush reports whether our resync from p still needs the answer to a P_FLUSH_REQUESTS to leader. The
@@ -512,7 +512,7 @@ func (p *PeerDevice) awaitsFlush(leader *PeerDevice) bool {
 // flushReplacesStamps reports whether our resync from p relies on P_FLUSH_REQUESTS because p or the leader is a kernel.
 // A kernel cannot be asked below protocol level 123.
 func (p *PeerDevice) flushReplacesStamps(leader *PeerDevice) bool {
-	return !(p.conn.sendsStandings() && leader.conn.sendsStandings()) && !p.leads() &&
+	return !(p.conn.sendsReports() && leader.conn.sendsReports()) && !p.leads() &&
 		p.conn.knowsFlushRequests() && leader.conn.knowsFlushRequests()
 }
 
@@ -539,14 +539,14 @@ func (p *PeerDevice) askFlushAgain() {
 // beginWithholding is called when a resync begins with us as its source. It starts to withhold writes if the
 // target allows that and much is left to do.
 func (p *PeerDevice) beginWithholding() {
-	if p.dev.place.leads && p.conn.sendsStandings() && p.mayWithhold() && p.conn.net.CsumsAlg == "" && p.traffic.Serving() == 0 {
+	if p.dev.cluster.leads && p.conn.sendsReports() && p.mayWithhold() && p.conn.net.CsumsAlg == "" && p.traffic.Serving() == 0 {
 		p.rs.BeginWithholding(p.weight())
 	}
 }
 
 // mayWithhold reports whether the target allows that, and no other node writes.
 func (p *PeerDevice) mayWithhold() bool {
-	return p.dev.place.writers == 0 && p.exchange().heard.Is(standing.Patient)
+	return p.dev.cluster.writers == 0 && p.exchange().heard.Is(peerreport.AllowsWithholding)
 }
 
 // withholding reports whether we keep the applications' writes from the peer.
@@ -561,8 +561,8 @@ func (p *PeerDevice) reviewWithholding() {
 	}
 }
 
-// doesWithoutWrites reports whether we allow the peer to withhold its applications' writes from us while it is our
+// allowsWithholding reports whether we allow the peer to withhold its applications' writes from us while it is our
 // resync source (resync-without-replication).
-func (p *PeerDevice) doesWithoutWrites() bool {
+func (p *PeerDevice) allowsWithholding() bool {
 	return p.conf.ResyncWithoutReplication && p.dev.disk < state.UpToDate && !p.dev.c.inUse() && !(p.repl.Syncing() && p.rs.IsThrough())
 }

@@ -16,10 +16,10 @@ import (
 // data, or if the administrator has given ours up.
 func (p *PeerDevice) isAheadAfterCrash(peerRole state.Role) bool {
 	d, n := p.dev, p.conn
-	said, _ := d.lineage.Heard(int(n.peer))
+	said, _ := d.gens.Heard(int(n.peer))
 	answeredAlone := d.crashed && (n.net.Protocol != ProtocolC || d.c.cfg.LocalFlush)
 	meeting := !p.established() || d.disk == state.Negotiating
-	peerWroteNothing := uuid.Same(said.Current, d.lineage.Current()) && said.Flags&uuid.FlagCrashedPrimary == 0 &&
+	peerWroteNothing := uuid.Same(said.Current, d.gens.Current()) && said.Flags&uuid.FlagCrashedPrimary == 0 &&
 		(said.Bitmap == 0 || said.DirtyBits == 0)
 	return answeredAlone && meeting && d.shownDisk() >= state.Consistent && peerWroteNothing &&
 		peerRole != state.Primary && !d.c.inUse() && !n.discardOnce
@@ -44,16 +44,16 @@ func (p *PeerDevice) beginGenerationAfterCrash() {
 func (p *PeerDevice) yieldsToCrashedPrimary() bool {
 	d, n := p.dev, p.conn
 	peerDisk, err := p.peerDiskOf(p.exchange().connectState.Disk())
-	said, known := d.lineage.Heard(int(n.peer))
+	said, known := d.gens.Heard(int(n.peer))
 	if err != nil || !known || d.c.isCluster() || p.established() || n.net.Protocol == ProtocolC || min(d.disk, peerDisk) < state.Consistent {
 		return false
 	}
-	peerMayHaveMore := said.Flags&uuid.FlagCrashedPrimary != 0 && said.Bitmap == 0 && uuid.Same(said.Current, d.lineage.Current())
+	peerMayHaveMore := said.Flags&uuid.FlagCrashedPrimary != 0 && said.Bitmap == 0 && uuid.Same(said.Current, d.gens.Current())
 	wroteNothing := !d.c.inUse() && !d.crashed && (p.onlyNewSpace() || p.untouchedSinceResync)
 	if !peerMayHaveMore || !wroteNothing || p.gen().Bitmap == 0 {
 		return false
 	}
-	d.lineage.DropBitmap(int(n.peer))
+	d.gens.DropBitmap(int(n.peer))
 	d.store.Sync(nil)
 	n.connectAnew("the peer has crashed as Primary and is to be the source: connecting anew")
 	return true

@@ -19,11 +19,11 @@ import (
 //   - VerifyS asks an urbd for strongAlg by the id of its request. A kernel answers with the CRC. If that equals ours,
 //     VerifyS fetches the peer's block, and compares again by strongAlg.
 
-// standIn is the algorithm that takes the place of a CRC.
-const standIn = "sha256"
+// strongAlg is the algorithm that takes the place of a CRC.
+const strongAlg = "sha256"
 
 const (
-	// idOfStrongVerify is idOfVerify for a request that asks for standIn.
+	// idOfStrongVerify is idOfVerify for a request that asks for strongAlg.
 	idOfStrongVerify = wire.IDSyncer - 3
 	// idOfFetch is the block id of the read by which VerifyS fetches a block.
 	idOfFetch = wire.IDSyncer - 4
@@ -35,7 +35,7 @@ func isCRC(alg string) bool { return strings.HasPrefix(alg, "crc") }
 // strong returns the algorithm that is really used where alg is configured: strongAlg for a CRC, and otherwise alg.
 func strong(alg string) string {
 	if isCRC(alg) {
-		return standIn
+		return strongAlg
 	}
 	return alg
 }
@@ -47,7 +47,7 @@ const (
 	byDigest proof = iota // Equal digests are enough.
 	byCRC                 // The peer goes by a CRC.
 	fetching              // The CRCs are equal, and we have asked for the peer's block.
-	fetched               // The request has the digest of the peer's block by standIn.
+	fetched               // The request has the digest of the peer's block by strongAlg.
 )
 
 // proofIn returns what the digest of a P_OV_REPLY can show.
@@ -60,9 +60,9 @@ func proofIn(k *wire.Packet) proof {
 
 // PayloadDigestAlg returns the algorithm by which the shell must hash the payload of an arriving packet into
 // Event.Digest, or "" if no digest is needed.
-func PayloadSum(k *wire.Packet) string {
+func PayloadDigestAlg(k *wire.Packet) string {
 	if k.BlockID == idOfFetch && k.Code == wire.PDataReply {
-		return standIn
+		return strongAlg
 	}
 	return ""
 }
@@ -93,7 +93,7 @@ func (c *Core) onFetched(p *PeerDevice, ev *Event) error {
 	default:
 		p.recvSect += uint64(r.sectors())
 		r.proof = fetched
-		c.compareWith(r, ev.Sum)
+		c.compareWith(r, ev.Digest)
 	}
 	return nil
 }
@@ -101,5 +101,5 @@ func (c *Core) onFetched(p *PeerDevice, ev *Event) error {
 // mayHaveFetchedLaterWrite reports whether a third node may have written the peer's block after the peer had told
 // its stamp, which it does only with a digest.
 func (r *peerReq) mayHaveFetchedLaterWrite() bool {
-	return r.proof == fetched && r.p.dev.place.writers&^r.p.conn.node() != 0
+	return r.proof == fetched && r.p.dev.cluster.writers&^r.p.conn.node() != 0
 }

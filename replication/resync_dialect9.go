@@ -49,17 +49,17 @@ func (p *PeerDevice) takeFirstGeneration(bitsWritten bool) {
 	if !bitsWritten || !p.conn.targetLeadsResync() || !p.repl.Syncing() || !p.repl.IsTarget() {
 		return
 	}
-	said := p.exchange().said
-	if said == nil || !uuid.Same(d.lineage.Current(), uuid.JustCreated) {
+	said := p.exchange().peerUUIDs
+	if said == nil || !uuid.Same(d.gens.Current(), uuid.JustCreated) {
 		return
 	}
 	if d.c.isCluster() {
-		defer d.lineage.Expose(d.lineage.Exposed()) // Applications see a peer's data, so the exposed generation stays.
+		defer d.gens.Expose(d.gens.Exposed()) // Applications see a peer's data, so the exposed generation stays.
 	}
 	if since := said.Toward(int(d.c.cfg.NodeID)).Bitmap; since != 0 {
-		d.lineage.Adopt(since, d.c.role == state.Primary)
+		d.gens.Adopt(since, d.c.role == state.Primary)
 	} else if d.c.isCluster() {
-		d.lineage.Adopt(said.Current, d.c.role == state.Primary)
+		d.gens.Adopt(said.Current, d.c.role == state.Primary)
 	}
 }
 
@@ -96,7 +96,7 @@ func (p *PeerDevice) tellEnd9() {
 
 // finishSource9 drops the bitmap UUID toward the target of a resync, which has told us that it has our data.
 func (p *PeerDevice) finishSource9() {
-	if d := p.dev; p.conn.comparesAllGenerations() && p.exchange().said != nil && d.disk >= state.Inconsistent {
+	if d := p.dev; p.conn.comparesAllGenerations() && p.exchange().peerUUIDs != nil && d.disk >= state.Inconsistent {
 		d.hearOfOthers(p)
 	}
 }
@@ -105,8 +105,8 @@ func (p *PeerDevice) finishSource9() {
 func (p *PeerDevice) finishTarget9() {
 	d := p.dev
 	t := d.generations()
-	t.FinishTarget(p.exchange().said, t.Current, 0)
-	d.keepGenerations(t)
+	t.FinishTarget(p.exchange().peerUUIDs, t.Current, 0)
+	d.setGenerations(t)
 }
 
 // This part keeps a resync from deadlocking with a kernel target that locks regions.
@@ -209,7 +209,7 @@ func verifyFound(k *wire.Packet) uint64 {
 // onFlushRequests answers a P_FLUSH_REQUESTS once all peers have been told who has our writes so far. Mirrors
 // receive_flush_requests.
 func (c *Core) onFlushRequests(n *Connection, _ *PeerDevice, ev *Event) error {
-	seq, upTo, gone := ev.Packet.FlushSeq, c.nine.dagtag, n.session.HasEnded
+	seq, upTo, gone := ev.Packet.FlushSeq, c.drbd9.dagtag, n.session.HasEnded
 	c.startEpoch()
 	c.when(func() bool { return gone() || c.writesDoneUpTo(upTo) }, func() {
 		if gone() {
@@ -245,8 +245,8 @@ func (c *Core) onFlushForward(n *Connection, _ *PeerDevice, ev *Event) error {
 	}
 	if asker := c.connOf(uint8(k.NodeID)); asker != nil && asker.usable() && asker.knowsFlushRequests() {
 		asker.eachPeerDevice(func(p *PeerDevice) {
-			if asker.sendsStandings() && p.repl.IsSource() && p.exchange().sent.TwoWrite() {
-				p.tell(true) // The asking node goes on counting writes from this status report.
+			if asker.sendsReports() && p.repl.IsSource() && p.exchange().sent.HasTwoWriters() {
+				p.sendChanges(true) // The asking node goes on counting writes from this status report.
 			}
 		})
 		asker.ackFlush(k.FlushSeq, n.peer)

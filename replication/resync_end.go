@@ -95,7 +95,7 @@ func (p *PeerDevice) finishResync() {
 	d.store.WriteBitmap(nil) // The cleared bitmap must be on disk before the superblock drops the bitmap UUID.
 	failed := rs.Failed() > 0 || rs.TargetsEnd() == state.Inconsistent
 	if !failed && !p.conn.targetLeadsResync() {
-		d.lineage.FinishSource(int(p.conn.peer))
+		d.gens.FinishSource(int(p.conn.peer))
 		d.store.GenerationsChanged()
 	}
 	p.reportAsSource()
@@ -167,8 +167,8 @@ func (p *PeerDevice) finishLeft(was, is state.Repl) {
 // the resync, and nothing else has happened since.
 func (p *PeerDevice) finishTargetAt(left uint32) {
 	d, c, s := p.dev, p.dev.c, p.rs
-	failed, lapses := s.Failed(), d.lapses
-	source, _ := d.lineage.Heard(int(p.conn.peer))
+	failed, failedWrites := s.Failed(), d.failedWrites
+	source, _ := d.gens.Heard(int(p.conn.peer))
 	p.reportAsTarget()
 	if failed == 0 {
 		s.BeginStoringEnd(false)
@@ -176,7 +176,7 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 	d.store.WriteBitmap(nil)
 	d.store.FlushData(func(ok bool) {
 		s.EndStored()
-		failed += uint64(d.lapses - lapses) // Applications have gone on writing during the flush.
+		failed += uint64(d.failedWrites - failedWrites) // Applications have gone on writing during the flush.
 		there := (p.repl == state.SyncTarget || p.repl == state.PausedSyncT) && p.rs == s
 		alone := failed == 0 && p.repl <= state.Established && p.replChanges == left
 		if !ok || d.disk != state.Inconsistent || !there && !alone {
@@ -190,12 +190,12 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 		case there && p.conn.targetLeadsResync():
 			p.finishTarget9()
 		case there:
-			d.lineage.FinishTarget(int(p.conn.peer), c.role == state.Primary)
+			d.gens.FinishTarget(int(p.conn.peer), c.role == state.Primary)
 		default:
-			d.lineage.FinishTargetAlone(int(p.conn.peer), source.Gen, c.role == state.Primary)
+			d.gens.FinishTargetAlone(int(p.conn.peer), source.Gen, c.role == state.Primary)
 		}
 		if failed == 0 {
-			d.setCacheKept(!p.cacheInDoubt)
+			d.setCacheTrusted(!p.cacheIsSuspect)
 		}
 		d.store.GenerationsChanged()
 		c.request("resync finished", func(s *resource.State) {

@@ -28,10 +28,10 @@ import (
 // A c-min-rate other than the default replaces both ways. It then means what it means in DRBD: beside
 // applications the resync gets that rate, and no more.
 const (
-	paceIdle = syncrate.Tick // After so many ns without a request, the resync is not slowed down.
-	paceBase = 8             // The sectors that a request earns, whatever its size.
-	paceMost = 512           // The most sectors that may be saved up.
-	paceStep = 256           // With so much credit, the waiting requests are looked at again.
+	paceIdle      = syncrate.Tick // After so many ns without a request, the resync is not slowed down.
+	paceBase      = 8             // The sectors that a request earns, whatever its size.
+	paceMaxCredit = 512           // The most sectors that may be saved up.
+	paceStep      = 256           // With so much credit, the waiting requests are looked at again.
 
 	paceForgets = 10e9 // What was measured of the applications is dropped after so many ns without a resync.
 	pauseGrows  = 64   // It takes about so many requests until longer pauses are relied on.
@@ -49,7 +49,7 @@ type pace struct {
 	cost   int64 // The ns that a resync request takes until the peer has acknowledged the answer.
 	since  int64 // When the last resync request began or was acknowledged, whichever is later.
 
-	courtesy   syncrate.Courtesy // How much an automatic resync may do beside the applications.
+	throttle   syncrate.Throttle // How much an automatic resync may do beside the applications.
 	pause      int64             // The applications have lately paused for at least so many ns between two requests.
 	watchUntil int64             // Until then the requests of the applications are measured for courtesy.
 }
@@ -61,7 +61,7 @@ func (w *pace) watching(now int64) bool { return now < w.watchUntil }
 // suspended or wait in the admission queue do not count, because they may be waiting for the resync to give them a
 // second copy.
 func (d *Device) idle() bool {
-	return (d.ublkRequests == d.door.n || d.c.suspended()) && (d.pace.last == 0 || d.c.now-d.pace.last >= paceIdle)
+	return (d.ublkRequests == d.admission.n || d.c.suspended()) && (d.pace.last == 0 || d.c.now-d.pace.last >= paceIdle)
 }
 
 // answered counts a request of the applications.
@@ -72,13 +72,13 @@ func (w *pace) answered(c *Core, r *Request) {
 		return
 	}
 	if !w.watching(c.now) {
-		w.earn(c, paceBase+int64(r.sectors())/2, paceMost)
+		w.earn(c, paceBase+int64(r.sectors())/2, paceMaxCredit)
 		return
 	}
 	serving := r.dev.serving()
-	w.courtesy.Answered(c.now-r.start, pause, serving > 0 || w.since > r.start)
+	w.throttle.Answered(c.now-r.start, pause, serving > 0 || w.since > r.start)
 	w.pause = min(pause, w.pause+(pause-w.pause)/pauseGrows)
-	c.mayProceed = c.mayProceed || w.held > 0 && (serving < w.courtesy.Allowed() || r.dev.fitsIntoPause())
+	c.mayProceed = c.mayProceed || w.held > 0 && (serving < w.throttle.Allowed() || r.dev.fitsIntoPause())
 }
 
 // earn adds sectors to the credit, but does not raise it above most.
@@ -102,7 +102,7 @@ func (d *Device) hold(r *peerReq) bool {
 		return false
 	case r.p.conf.namesMinRate(): // The request waits for the next tick.
 	case w.watching(d.c.now):
-		if d.serving() <= w.courtesy.Allowed() || d.fitsIntoPause() { // The count of serving includes r itself.
+		if d.serving() <= w.throttle.Allowed() || d.fitsIntoPause() { // The count of serving includes r itself.
 			w.begin(d)
 			return false
 		}
@@ -199,13 +199,13 @@ func (p *PeerDevice) paceTick() {
 	w.fixed = p.conf.namesMinRate()
 	if p.conf.automatic() {
 		if !w.watching(d.c.now - paceForgets) {
-			w.courtesy = syncrate.Courtesy{}
+			w.throttle = syncrate.Throttle{}
 		}
 		w.watchUntil = d.c.now + 3*syncrate.Tick
 	}
 	if w.held > 0 {
 		least := syncrate.PerTick(p.conf.CMinRate)
-		w.earn(d.c, least, max(least, paceMost))
+		w.earn(d.c, least, max(least, paceMaxCredit))
 		d.c.mayProceed = true
 	}
 }
@@ -233,8 +233,8 @@ func (k *PeerDeviceConf) rateLimit() uint32 {
 	return k.CMaxRate
 }
 
-// mostRequests is how many answers fit into max-buffers, within our share of the peer requests.
-func (p *PeerDevice) mostRequests() int {
+// maxRequests is how many answers fit into max-buffers, within our share of the peer requests.
+func (p *PeerDevice) maxRequests() int {
 	return min(max(int(p.conn.net.MaxBuffers)/(rsRequest/unit.BlockSize), 1), 1024)
 }
 
@@ -247,7 +247,7 @@ func (p *PeerDevice) windowOpen() bool {
 	}
 	least := p.conf.CMinRate
 	isGentle := least != 0 && p.rs.HasReached(least, p.traffic.Asked()) && p.dev.usedBesides(p)
-	return len(p.traffic.Requests()) < min(p.rs.Window(isGentle), p.mostRequests())
+	return len(p.traffic.Requests()) < min(p.rs.Window(isGentle), p.maxRequests())
 }
 
 // usedBesides reports whether applications have just used the volume on our node or on a peer other

@@ -67,7 +67,7 @@ func TestPaceApplications(t *testing.T) {
 		r.appWrite(rigSectors - 8 - i%64*8)
 	}
 	got := (r.count(wire.PRSDataReply) - before) * 256
-	if want := writes * (paceBase + 4); got > want+paceMost || got < want/2 {
+	if want := writes * (paceBase + 4); got > want+paceMaxCredit || got < want/2 {
 		t.Errorf("%d sectors of resync beside %d writes, want about %d", got, writes, want)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // startResync begins the bookkeeping of a resync. from is the replication state before it.
 func (p *PeerDevice) startResync(from state.Repl) {
 	c := p.dev.c
-	byOffer := c.isCluster() && p.conn.sendsStandings()
+	byOffer := c.isCluster() && p.conn.sendsReports()
 	p.rs = transfer.StartResync(p.rs, transfer.Start{Now: c.now, Blocks: p.weight(), ByChecksum: p.repl.IsTarget() && p.usesCSums(),
 		IsOffered: byOffer && from == state.WFBitMapS})
 	if byOffer {
@@ -29,7 +29,7 @@ func (p *PeerDevice) startResync(from state.Repl) {
 // use_checksum_based_resync.
 func (p *PeerDevice) usesCSums() bool {
 	net := &p.conn.net
-	if isCRC(net.CsumsAlg) && !p.conn.toleratesStandIn() {
+	if isCRC(net.CsumsAlg) && !p.conn.toleratesStrongAlg() {
 		return false
 	}
 	return net.CsumsAlg != "" && p.conn.knowsChecksums() && (!net.CsumsCrash || p.dev.crashed)
@@ -68,7 +68,7 @@ func (p *PeerDevice) verifyMoved(was, is state.Repl) {
 // announcesVerify reports whether we tell the peer when we enter and leave a verify. In a cluster each node evaluates
 // the other's disk by itself, so one may leave the verify for a reason that the other does not see.
 func (p *PeerDevice) announcesVerify() bool {
-	return p.dev.c.isCluster() && p.conn.usable() && p.conn.sendsStandings()
+	return p.dev.c.isCluster() && p.conn.usable() && p.conn.sendsReports()
 }
 
 // dropVerify forgets the blocks of a verify that has ended. Those that our disk is reading end with that read.
@@ -88,18 +88,18 @@ func (c *Core) dropVerify(p *PeerDevice) {
 	}
 }
 
-func (p *PeerDevice) reportAsSource() { p.report("source", state.CauseNone) }
+func (p *PeerDevice) reportAsSource() { p.traceResyncDone("source", state.CauseNone) }
 
 func (p *PeerDevice) reportAsTarget() {
 	cause := state.CauseTargetSynced
 	if p.rs.Failed() > 0 {
 		cause = state.CauseTargetLacksBlocks
 	}
-	p.report("target", cause)
+	p.traceResyncDone("target", cause)
 }
 
-// report traces the figures of a resync that ended.
-func (p *PeerDevice) report(as string, cause state.Cause) {
+// traceResyncDone traces the figures of a resync that ended.
+func (p *PeerDevice) traceResyncDone(as string, cause state.Cause) {
 	c := p.dev.c
 	s := p.rs.Progress(c.now, p.weight())
 	ms := max((c.now-s.Started-s.Paused)/1e6, 1)
@@ -116,7 +116,7 @@ func (p *PeerDevice) report(as string, cause state.Cause) {
 // reportDifference traces a run of blocks in which a verify has found differences, unless it is empty.
 func (p *PeerDevice) reportDifference(run transfer.Span) {
 	if c := p.dev.c; run.End > 0 {
-		p.tellThirdsOfFinding(run.From, run.End)
+		p.sendFindingToThirdNodes(run.From, run.End)
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutOfSync, Vol: int(p.dev.vol), Conn: int(p.conn.idx),
 			Why: fmt.Sprintf("Out of sync: start=%d, size=%d (sectors)", run.From, run.End-run.From)})
 	}

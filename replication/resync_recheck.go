@@ -1,7 +1,7 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -13,24 +13,24 @@ import (
 // noteDemotion notes whether a recheck has to follow this demotion. That is so for an UpToDate disk that has neither
 // quorum nor a record.
 func (d *Device) noteDemotion() {
-	d.place.rechecks = d.promise() == PromiseDRBD && !d.quorate && d.disk == state.UpToDate
+	d.cluster.rechecks = d.promise() == PromiseDRBD && !d.quorate && d.disk == state.UpToDate
 }
 
 // awaitsRecheck reports whether our disk needs a recheck, and an UpToDate peer is about to be its source.
 func (d *Device) awaitsRecheck() bool {
-	return d.place.rechecks && d.anyMember(func(p *PeerDevice) bool {
-		mine, theirs := p.ourStanding(), p.peerStanding()
-		return p.disk == state.UpToDate && standing.Confirms(&theirs, &mine)
+	return d.cluster.rechecks && d.anyMember(func(p *PeerDevice) bool {
+		mine, theirs := p.ourReport(), p.peerReport()
+		return p.disk == state.UpToDate && peerreport.Confirms(&theirs, &mine)
 	})
 }
 
 // reviewRecheck stops asking for a recheck when its resync has begun, or when the disk no longer needs one.
 func (d *Device) reviewRecheck() {
-	if !d.place.rechecks {
+	if !d.cluster.rechecks {
 		return
 	}
 	if d.c.inUse() || d.recorded() || d.disk < state.Outdated || d.peerServes() && !d.awaitsRecheck() {
-		d.place.rechecks = false
+		d.cluster.rechecks = false
 		d.c.markRulesDue()
 	}
 }

@@ -21,7 +21,7 @@ func (p *PeerDevice) enterSource() {
 		return
 	}
 	d, c, n := p.dev, p.dev.c, p.conn
-	u, moves := d.lineage.StartSource(int(n.peer), c.random()), p.replChanges
+	u, moves := d.gens.StartSource(int(n.peer), c.random()), p.replChanges
 	d.store.Sync(func(ok bool) {
 		if !ok || !n.usable() || p.replChanges != moves || min(d.disk, p.disk) < state.Inconsistent {
 			return // Either node may have lost its disk meanwhile.
@@ -46,7 +46,7 @@ func (p *PeerDevice) startTarget(sync uint64) {
 		return
 	}
 	d := p.dev
-	d.lineage.StartTarget(int(p.conn.peer), sync, d.c.role == state.Primary)
+	d.gens.StartTarget(int(p.conn.peer), sync, d.c.role == state.Primary)
 	d.store.Sync(nil)
 	p.beforeResync("before-resync-target", func() {
 		if d.disk >= state.Inconsistent { // Our disk may have failed meanwhile.
@@ -66,7 +66,7 @@ func (p *PeerDevice) enterTarget() {
 	s := p.rs
 	s.Enter()
 	p.noteSourcePosition() // An earlier resync may have brought us data up to the source's present position.
-	p.markThirdsAhead()
+	p.markThirdNodesAhead()
 	d.store.BecomesTarget()
 	// Our bits must be on disk, because the source clears its own as we write.
 	d.store.WriteBitmap(func(ok bool) { p.takeFirstGeneration(ok && !s.HasEnded()) })
@@ -147,8 +147,8 @@ func (p *PeerDevice) isWorseDisk(ours bool) bool {
 // only say what the target lacks. A resync that resolves a split brain is the exception. If it is interrupted before
 // the target has stored that it lost, the policies decide again, and must see the same numbers.
 func (p *PeerDevice) noteUntouched() {
-	said, _ := p.dev.lineage.Heard(int(p.conn.peer))
-	hasForked := said.Bitmap != 0 && !uuid.Same(said.Current, p.dev.lineage.Current()) && !uuid.Same(said.Current, p.gen().Bitmap)
+	said, _ := p.dev.gens.Heard(int(p.conn.peer))
+	hasForked := said.Bitmap != 0 && !uuid.Same(said.Current, p.dev.gens.Current()) && !uuid.Same(said.Current, p.gen().Bitmap)
 	p.untouchedSinceResync = !p.dev.c.inUse() && !hasForked
 }
 

@@ -17,7 +17,7 @@ func (r *rig) thin() {
 	r.d().limits.Thin = true
 	r.n().release, r.n().version = release.Current, 118 // The first level with P_RS_SPLIT.
 	if r.p().repl == state.SyncTarget {                 // At that level a source has told its generations, and that it has begun.
-		r.p().exchange().said, r.p().peerRepl = &uuid9.Said{Current: r.d().lineage.Current()}, uint8(state.SyncSource)
+		r.p().exchange().peerUUIDs, r.p().peerRepl = &uuid9.Ancestry{Current: r.d().gens.Current()}, uint8(state.SyncSource)
 	}
 }
 

@@ -1,7 +1,7 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -20,7 +20,7 @@ func (p *PeerDevice) replOrWaitingResync() state.Repl {
 	switch w := p.exchange(); {
 	case p.needsItsData() || p.queuesUs():
 		return state.PausedSyncT
-	case w.heard.Says(standing.Waits) && p.dev.disk == state.UpToDate, w.sent.Queued != 0:
+	case w.heard.Says(peerreport.Waits) && p.dev.disk == state.UpToDate, w.sent.Queued != 0:
 		return state.PausedSyncS
 	}
 	return p.repl
@@ -30,24 +30,24 @@ func (p *PeerDevice) replOrWaitingResync() state.Repl {
 // another node makes it UpToDate first.
 func (p *PeerDevice) needsItsData() bool {
 	d, w := p.dev, p.exchange()
-	if d.disk != state.Inconsistent || !w.heard.Says(standing.KnowsFlags) || w.heard.Disk != state.UpToDate || p.disk < state.Consistent {
+	if d.disk != state.Inconsistent || !w.heard.Says(peerreport.KnowsFlags) || w.heard.Disk != state.UpToDate || p.disk < state.Consistent {
 		return false
 	}
-	kin, ok := p.kin()
-	return ok && (kin == uuid9.Older || kin == uuid9.Same) && w.heard.Size == d.size && !w.resyncFailed && !d.hasHadPass()
+	relation, ok := p.relation()
+	return ok && (relation == uuid9.Older || relation == uuid9.Same) && w.heard.Size == d.size && !w.resyncFailed && !d.hasHadPass()
 }
 
 // queuedGeneration returns the peer's generation if we are being synchronised with a newer one, and the peer
 // has nobody but us to get that from. Otherwise it returns 0.
 func (p *PeerDevice) queuedGeneration() uint64 {
 	w, from := p.exchange(), p.dev.source()
-	if from == nil || from == p || !from.repl.Syncing() || !w.heard.Says(standing.KnowsFlags) || w.heard.Disk < state.Inconsistent {
+	if from == nil || from == p || !from.repl.Syncing() || !w.heard.Says(peerreport.KnowsFlags) || w.heard.Disk < state.Inconsistent {
 		return 0
 	}
 	upstream := from.exchange()
-	endsUpToDate := from.disk == state.UpToDate && !upstream.heard.Says(standing.SinglePass)
-	hasOwnSource := w.heard.Disk == state.Inconsistent && w.heard.Is(standing.Declines) || w.heard.Is(standing.Follows) || w.heard.Is(standing.Primary)
-	if !endsUpToDate || hasOwnSource || w.said == nil || upstream.said == nil || w.said.KinTo(upstream.said) != uuid9.Older {
+	endsUpToDate := from.disk == state.UpToDate && !upstream.heard.Says(peerreport.SinglePass)
+	hasOwnSource := w.heard.Disk == state.Inconsistent && w.heard.Is(peerreport.Declines) || w.heard.Is(peerreport.Follows) || w.heard.Is(peerreport.Primary)
+	if !endsUpToDate || hasOwnSource || w.peerUUIDs == nil || upstream.peerUUIDs == nil || w.peerUUIDs.RelationTo(upstream.peerUUIDs) != uuid9.Older {
 		return 0
 	}
 	return w.heard.Gen
@@ -57,7 +57,7 @@ func (p *PeerDevice) queuedGeneration() uint64 {
 // to pass on to us.
 func (p *PeerDevice) queuesUs() bool {
 	queued := p.exchange().heard.Queued
-	return queued != 0 && p.dev.attached() && uuid.Same(queued, p.dev.lineage.Current())
+	return queued != 0 && p.dev.attached() && uuid.Same(queued, p.dev.gens.Current())
 }
 
 // isQueuedForNewerData reports whether a peer's resync shows that our disk is Outdated. A Primary and a record

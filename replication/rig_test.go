@@ -46,19 +46,19 @@ type rig struct {
 	unsent     []IOID
 	todo       []Event
 
-	sent     []Outbound
-	handlers []Handler
-	done     []Completion
-	knocks   []Knock
-	replies  map[uint64]state.RV
-	answers  map[uint64]int
-	bufs     map[BufID]string // what was handed to the core, and for what
-	nextBuf  BufID
-	nextID   uint64
-	vol      int       // to attach
-	peers    int       // how many, if not one
-	on       ConnIndex // the peer that speaks
-	kinds    map[uint64]CmdKind
+	sent          []Outbound
+	handlers      []Handler
+	done          []Completion
+	accessQueries []AccessQuery
+	replies       map[uint64]state.RV
+	answers       map[uint64]int
+	bufs          map[BufID]string // what was handed to the core, and for what
+	nextBuf       BufID
+	nextID        uint64
+	vol           int       // to attach
+	peers         int       // how many, if not one
+	on            ConnIndex // the peer that speaks
+	kinds         map[uint64]CmdKind
 
 	metaApart bool           // The meta data of the next attach are on a device of their own.
 	bm        *bitmap.Bitmap // The bitmap of the last attach.
@@ -163,7 +163,7 @@ func (r *rig) carryOut(fx *Effects) {
 		}
 	}
 	r.done = append(r.done, fx.Complete...)
-	r.knocks = append(r.knocks, fx.Knock...)
+	r.accessQueries = append(r.accessQueries, fx.AccessQuery...)
 	r.handlers = append(r.handlers, fx.Handler...)
 	for _, h := range fx.Handler {
 		if strings.HasPrefix(h.Name, "before-resync") && !r.holdBefore {
@@ -197,8 +197,8 @@ func (r *rig) endMeta(m MetaIO) {
 
 func (r *rig) endDisk(io DiskIO, errno int32) {
 	ev := Event{Kind: EvDiskDone, ID: io.ID, Errno: errno}
-	if io.Sum != "" {
-		ev.Sum = r.sum
+	if io.DigestAlg != "" {
+		ev.Digest = r.sum
 	}
 	ev.Zero = io.Zero && r.zero
 	if io.Buf.Kind == BufAlloc {
@@ -282,7 +282,7 @@ func (r *rig) up(u wire.UUIDs, size unit.Sector, st wire.Packet) {
 }
 
 // gen is our generations toward the peer.
-func (r *rig) gen() uuid.Gen { return r.d().lineage.Toward(rigPeer) }
+func (r *rig) gen() uuid.Gen { return r.d().gens.Toward(rigPeer) }
 
 func (r *rig) d() *Device     { return r.c.vols[0] }
 func (r *rig) p() *PeerDevice { return r.d().peers[0] }

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
@@ -37,7 +37,7 @@ func (c *Core) promote(cmd *Command) {
 	if c.role == state.Primary {
 		switch {
 		case c.raiseDisks(cmd):
-		case cmd.Force && (c.isReplaced() || slices.ContainsFunc(c.vols, func(d *Device) bool { return d.place.informant.overtaken })):
+		case cmd.Force && (c.isReplaced() || slices.ContainsFunc(c.vols, func(d *Device) bool { return d.cluster.currentVoter.overtaken })):
 			c.reply(cmd.ID, state.SSNoQuorum, "Another node has been promoted since this one was Primary. Run 'secondary --force' here.")
 		case cmd.Force && c.endRecordsOfLostVotes():
 			c.afterVotesAreStored(func() { c.reply(cmd.ID, state.SSSuccess, "") })
@@ -56,7 +56,7 @@ func (c *Core) promote(cmd *Command) {
 func (c *Core) forceQuorum(cmd *Command) {
 	for _, d := range c.vols {
 		if !d.quorate {
-			d.excuseAbsentPeers()
+			d.excludeAbsentPeers()
 			d.endRecordByForce()
 		}
 	}
@@ -73,12 +73,12 @@ func (c *Core) forceQuorum(cmd *Command) {
 func (c *Core) tryPromotion(m *promotion) {
 	if !m.hasAwaitedPeers && !m.cmd.Force && !m.cmd.Auto && !c.resuming && c.awaitsPeers() {
 		m.hasAwaitedPeers = true
-		c.whenOrAt(c.now+connectPatience, func() bool { return !c.awaitsPeers() }, func() { c.tryPromotion(m) })
+		c.whenOrAt(c.now+promotionConnectTimeout, func() bool { return !c.awaitsPeers() }, func() { c.tryPromotion(m) })
 		return
 	}
 	if c.isCluster() && !m.waited {
 		m.waited = true
-		c.whenOrAt(c.now+twopc.Patience, c.knowsDisks, func() { c.tryPromotion(m) })
+		c.whenOrAt(c.now+twopc.DefaultTimeout, c.knowsDisks, func() { c.tryPromotion(m) })
 		return
 	}
 	rv := c.checkPromotion(m)
@@ -134,7 +134,7 @@ func (c *Core) knowsDisks() bool {
 		return false
 	}
 	for _, d := range c.vols {
-		if d.place.writers != d.leaders() || d.disk == state.Negotiating || d.reliesOnOldStanding() ||
+		if d.cluster.writers != d.leaders() || d.disk == state.Negotiating || d.reliesOnOldReport() ||
 			!d.hasData() && d.anyMember((*PeerDevice).undecided) {
 			return false
 		}
@@ -145,11 +145,11 @@ func (c *Core) knowsDisks() bool {
 // undecided reports whether the peer's disk is about to become UpToDate or Outdated, or the peer is about to
 // tell us something that decides this for our disk.
 func (p *PeerDevice) undecided() bool {
-	s := p.peerStanding()
+	s := p.peerReport()
 	if p.saysDiskHangs() {
 		return false
 	}
-	return s.Writers&^p.dev.c.cluster.knownPrimaries != 0 || s.Disk == state.Consistent && (s.Is(standing.Vouched) || !p.conn.sendsStandings())
+	return s.Writers&^p.dev.c.cluster.knownPrimaries != 0 || s.Disk == state.Consistent && (s.Is(peerreport.KnownCurrent) || !p.conn.sendsReports())
 }
 
 // promoteLater tries a promotion once more that was refused because a peer is Primary. That peer may have
@@ -198,7 +198,7 @@ func (c *Core) promotionAnswer(m *promotion, rv state.RV) {
 	m.agreed = m.agreed || m.rv.OK()
 	decide := func() { c.decideAfterOrphans(m) }
 	isSettled := func() bool { return !slices.ContainsFunc(c.vols, (*Device).awaitsFirstRecord) }
-	c.whenOrAt(c.now+voteStorePatience, isSettled, func() {
+	c.whenOrAt(c.now+voteStoreTimeout, isSettled, func() {
 		if m.rv.OK() && c.checkPromotion(m).OK() {
 			c.elect(decide)
 			return
@@ -233,7 +233,7 @@ func (c *Core) decidePromotion(m *promotion) {
 		rv = c.checkPromotion(m) // Something may have changed while the peers were asked.
 	}
 	if rv.OK() && c.role != state.Primary {
-		rv = c.judgeElection(m)
+		rv = c.checkElection(m)
 	}
 	switch {
 	case c.role == state.Primary:
@@ -296,7 +296,7 @@ func (c *Core) checkPromotion(m *promotion) state.RV {
 	if rv.OK() && c.noQuorum && !m.cmd.Force {
 		rv = state.SSNoQuorum
 	}
-	if rv.OK() && slices.ContainsFunc(c.vols, (*Device).reliesOnOldStanding) {
+	if rv.OK() && slices.ContainsFunc(c.vols, (*Device).reliesOnOldReport) {
 		rv = state.SSNoUpToDateDisk
 	}
 	if rv.OK() && c.joiningPrimary() != nil {
@@ -326,7 +326,7 @@ func (c *Core) checkPromotion(m *promotion) state.RV {
 //
 // The promotion waits for the peer's next report. If none comes, it is refused even with --force, and disconnect
 // --force from that peer ends the wait.
-func (d *Device) reliesOnOldStanding() bool {
+func (d *Device) reliesOnOldReport() bool {
 	c := d.c
 	if !c.isCluster() || c.resuming || d.disk == state.UpToDate {
 		return false
@@ -336,10 +336,10 @@ func (d *Device) reliesOnOldStanding() bool {
 	}
 	givesUpDisk := d.disk == state.Consistent && d.anyMember(func(p *PeerDevice) bool { return p.disk == state.UpToDate })
 	return d.anyMember(func(p *PeerDevice) bool {
-		gone := p.peerStanding().Writers &^ (c.cluster.knownPrimaries&^c.self() | d.selfIfPrimary())
-		kin, _ := p.kin()
-		isOld := gone != 0 || givesUpDisk && p.disk == state.UpToDate && kin == uuid9.Newer
-		return (p.disk == state.UpToDate || givesUpDisk) && p.conn.sendsStandings() && isOld
+		gone := p.peerReport().Writers &^ (c.cluster.knownPrimaries&^c.self() | d.selfIfPrimary())
+		relation, _ := p.relation()
+		isOld := gone != 0 || givesUpDisk && p.disk == state.UpToDate && relation == uuid9.Newer
+		return (p.disk == state.UpToDate || givesUpDisk) && p.conn.sendsReports() && isOld
 	})
 }
 
@@ -353,7 +353,7 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 			d.chooseOwnBranch()
 		}
 		if cmd.Force && c.countsVotes() && !d.quorate {
-			d.excuseAbsentPeers()
+			d.excludeAbsentPeers()
 		}
 	}
 	resumes := c.resuming
@@ -402,7 +402,7 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 			}
 			d.newCurrent(next, d.tellDiskless)
 		}
-		d.lineage.MarkRole(true)
+		d.gens.MarkRole(true)
 		d.store.GenerationsChanged()
 		left++
 		d.syncHeld(done) // A resumed Primary may have writes waiting already.
@@ -415,7 +415,7 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 // our writes.
 func (d *Device) promotionBegins(forced bool) bool {
 	wants := func(there bool, disk state.Disk, g uuid.Gen) bool {
-		if d.lineage.HasOurs(&g) {
+		if d.gens.HasOurs(&g) {
 			g.Bitmap = 0
 		}
 		return uuid.PromotionWantsNewCurrent(there, disk, g.Bitmap, forced)
@@ -429,7 +429,7 @@ func (d *Device) promotionBegins(forced bool) bool {
 			}
 		}
 	}
-	return !some && wants(false, state.DUnknown, d.lineage.Toward(-1))
+	return !some && wants(false, state.DUnknown, d.gens.Toward(-1))
 }
 
 // tellDiskless announces our generation to a peer without a disk. Once that peer is Primary, it accepts only
@@ -467,31 +467,31 @@ func (c *Core) resumePrimary(cmd *Command) {
 			d.endRecord("the daemon before this one was Primary without it")
 		}
 		shown, isNoted := cmd.Exposed[int(d.vol)]
-		d.lineage.Resume(shown.Unseen, shown.Strayed, flagIf(shown.WroteAlone, shown.UUID))
+		d.gens.Resume(shown.Unseen, shown.DiskLacksWrites, flagIf(shown.WroteAlone, shown.UUID))
 		d.record.added, d.record.unserved = shown.Added, isNoted && shown.UUID == 0
 		d.unstable = unstableWrites{disks: nodes.Set(shown.Unstable), since: c.now, lost: shown.WritesLost}
 		if d.cache.failed { // The writes that the previous engine had answered may have been in that cache.
 			d.addUnstable(c.self())
-		} else if d.cacheKept && d.disk > state.Inconsistent && !shown.Strayed {
+		} else if d.cacheTrusted && d.disk > state.Inconsistent && !shown.DiskLacksWrites {
 			d.unstable.disks &^= c.self() // The attach has flushed those writes.
 		}
 		if shown.UUID == 0 {
 			continue
 		}
 		// Our disk has all data that applications saw if it has their generation, or one that we began after it.
-		ours := d.lineage.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
+		ours := d.gens.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
 		if c.isCluster() {
 			d.stampAttached()
-			ours = uuid.Same(shown.UUID, d.lineage.Current()) || d.succeeds(d.lineage.Current(), shown.UUID, c.cfg.NodeID) ||
+			ours = uuid.Same(shown.UUID, d.gens.Current()) || d.succeeds(d.gens.Current(), shown.UUID, c.cfg.NodeID) ||
 				d.followedPeerFrom(shown.UUID)
 			if d.disk == state.Inconsistent {
-				d.lineage.Expose(shown.UUID)
+				d.gens.Expose(shown.UUID)
 				continue
 			}
 		}
-		older := !ours || shown.Strayed && d.disk > state.Inconsistent
+		older := !ours || shown.DiskLacksWrites && d.disk > state.Inconsistent
 		if d.disk < state.Inconsistent || older { // Applications saw a peer's data.
-			d.lineage.Expose(shown.UUID)
+			d.gens.Expose(shown.UUID)
 		}
 		if d.disk >= state.Inconsistent && older {
 			c.request("other data than applications saw", func(s *resource.State) { d.of(s).Move(state.Failed) })
@@ -555,7 +555,7 @@ func (c *Core) giveUpResuming(cmd *Command) {
 // node may be the next Primary.
 func (c *Core) writeBitmaps(isDemotion bool, then func()) {
 	for _, d := range c.vols {
-		if d.attached() && (d.place.writers != 0 || isDemotion && c.isCluster()) {
+		if d.attached() && (d.cluster.writers != 0 || isDemotion && c.isCluster()) {
 			d.store.FlushData(nil) // The flushes of another Primary, now or later, do not cover our writes.
 		}
 	}
@@ -587,7 +587,7 @@ func (c *Core) becomeSecondary(cmd *Command) {
 			d.dropDueGeneration()
 			d.beginPostponedGeneration()
 		}
-		d.lineage.MarkRole(false)
+		d.gens.MarkRole(false)
 		d.noteDemotion()
 	}
 	c.claimMissed()
@@ -627,7 +627,7 @@ func (d *Device) saveBeforePromotion() {
 		}
 	}
 	if d.disk >= state.Inconsistent {
-		d.before = &beforePromotion{d.lineage.Save(), d.disk, d.written}
+		d.before = &beforePromotion{d.gens.Save(), d.disk, d.written}
 	}
 }
 
@@ -639,10 +639,10 @@ func (d *Device) undoPromotion(s *resource.State) {
 	if b == nil || d.written != b.written || d.disk != state.UpToDate {
 		return
 	}
-	if d.recorded() && d.record.rules.IsCurrent(plainGen(d.lineage.Current()), false) && !d.lineage.MayExpose(b.gens.Exposed()) {
+	if d.recorded() && d.record.rules.IsCurrent(plainGen(d.gens.Current()), false) && !d.gens.MayExpose(b.gens.Exposed()) {
 		return
 	}
-	d.lineage.UndoPromotion(b.gens)
+	d.gens.UndoPromotion(b.gens)
 	d.of(s).Move(b.disk)
 	d.store.GenerationsChanged()
 }

@@ -25,7 +25,7 @@ func (d *Device) admitOnSecondary(r *Request) bool {
 		c.submit(r)
 	default:
 		d.frozen++
-		c.out.Knock = append(c.out.Knock, Knock{Vol: int(d.vol), Write: r.isWrite()})
+		c.out.AccessQuery = append(c.out.AccessQuery, AccessQuery{Vol: int(d.vol), Write: r.isWrite()})
 		return false
 	}
 	return true
@@ -33,12 +33,12 @@ func (d *Device) admitOnSecondary(r *Request) bool {
 
 // answerAccessQuery admits requests again when the shell has answered. After a refusal, it fails all waiting requests
 // that need the same kind of access.
-func (d *Device) answerKnock(cmd *Command) {
+func (d *Device) answerAccessQuery(cmd *Command) {
 	c := d.c
 	d.frozen--
 	c.mayProceed = true
 	if k := cmd.Refused; k != nil && !c.inUse() {
-		d.door.filter(c, func(r *Request) bool {
+		d.admission.filter(c, func(r *Request) bool {
 			if r.isWrite() != k.Write {
 				return true
 			}
@@ -48,7 +48,7 @@ func (d *Device) answerKnock(cmd *Command) {
 			return false
 		})
 	} else if c.users.staleness != NotStale {
-		d.door.filter(c, func(r *Request) bool {
+		d.admission.filter(c, func(r *Request) bool {
 			r.isAdmitted = true
 			return true
 		})
@@ -70,7 +70,7 @@ func (c *Core) beginReading(cmd *Command) {
 	c.whenOrAt(until, c.primariesAnswered, func() {
 		c.readersAwaitingPing--
 		rv := c.mayRead()
-		if rv.OK() && !c.inUse() && !((c.nine.free() || c.voteAwaitsOpeners()) && c.orphansDone()) {
+		if rv.OK() && !c.inUse() && !((c.drbd9.free() || c.voteAwaitsOpeners()) && c.orphansDone()) {
 			// We may have agreed to a promotion, or the writes of a lost Primary are still reaching our disk.
 			rv = state.SSInTransientState
 		}
@@ -115,13 +115,13 @@ func (n *Connection) askOpeners(decide func()) {
 		q.outdated = true // The shell may have checked before this request came.
 		return
 	}
-	n.knockForOpeners()
+	n.queryOpeners()
 }
 
-func (n *Connection) knockForOpeners() {
+func (n *Connection) queryOpeners() {
 	n.consent.rounds++
 	n.consent.outdated = false
-	n.c.out.Knock = append(n.c.out.Knock, Knock{Promotion: true, Peer: n.peer})
+	n.c.out.AccessQuery = append(n.c.out.AccessQuery, AccessQuery{Promotion: true, Peer: n.peer})
 }
 
 // onOpeners handles the shell's answer to the question whether a volume is open.
@@ -133,7 +133,7 @@ func (c *Core) onOpeners(cmd *Command) {
 	}
 	q := &n.consent
 	if cmd.Openers != OpenersSome && q.outdated && q.rounds < openerRounds {
-		n.knockForOpeners()
+		n.queryOpeners()
 		return
 	}
 	open := cmd.Openers == OpenersSome || q.outdated
@@ -151,11 +151,11 @@ func (c *Core) onOpeners(cmd *Command) {
 // voteAwaitsOpeners reports whether the running transaction is a promotion to which we have not consented
 // yet. A reader is admitted meanwhile, because our vote may be waiting for that reader to finish.
 func (c *Core) voteAwaitsOpeners() bool {
-	t := &c.nine.twoPC
+	t := &c.drbd9.twoPC
 	if !t.Busy() || len(t.Out) > 0 {
 		return false
 	}
-	running := t.Tally().ID
+	running := t.Votes().ID
 	n := c.connOf(uint8(running.Initiator))
 	return n != nil && len(n.consent.waiting) > 0 && n.consent.vote == running
 }
@@ -165,7 +165,7 @@ func (c *Core) voteAwaitsOpeners() bool {
 func (n *Connection) askOpenersForVote(id twopc.ID, decide func()) {
 	n.consent.vote = id
 	n.askOpeners(func() {
-		if n.c.nine.twoPC.Tally().ID == id {
+		if n.c.drbd9.twoPC.Votes().ID == id {
 			decide()
 		}
 	})
@@ -175,19 +175,19 @@ func (n *Connection) askOpenersForVote(id twopc.ID, decide func()) {
 // hears of that close a moment later. A peer that left in that moment would become Outdated for nothing.
 
 // closeCheckTimeout is how long a peer's disconnect waits for the shell at most, in ns.
-const partingPatience = 5e9
+const closeCheckTimeout = 5e9
 
 // deferDisconnect reports whether the peer has to retry its disconnect, because the shell has yet to check for a last
 // close. Our vote cannot wait for the shell instead, because the demotion needs a transaction of its own.
-func (n *Connection) putOffParting() bool {
+func (n *Connection) deferDisconnect() bool {
 	c, l := n.c, &n.link
-	if c.role != state.Primary || !c.isPromotedByOpen || l.partingDue != 0 && c.now >= l.partingDue {
-		l.partingDue = 0
+	if c.role != state.Primary || !c.isPromotedByOpen || l.disconnectDue != 0 && c.now >= l.disconnectDue {
+		l.disconnectDue = 0
 		return false
 	}
-	if l.partingDue == 0 {
-		l.partingDue = c.now + partingPatience
-		c.out.Knock = append(c.out.Knock, Knock{Parting: true, Peer: n.peer})
+	if l.disconnectDue == 0 {
+		l.disconnectDue = c.now + closeCheckTimeout
+		c.out.AccessQuery = append(c.out.AccessQuery, AccessQuery{Disconnect: true, Peer: n.peer})
 	}
 	return true
 }
@@ -196,7 +196,7 @@ func (n *Connection) putOffParting() bool {
 func (c *Core) onCloseChecked(cmd *Command) {
 	c.reply(cmd.ID, state.SSSuccess, "")
 	if n := c.connOf(cmd.Peer); n != nil {
-		n.link.partingDue = min(n.link.partingDue, c.now)
+		n.link.disconnectDue = min(n.link.disconnectDue, c.now)
 	}
 }
 
@@ -243,22 +243,22 @@ const (
 )
 
 // disconnectKind says how the last connection to a peer has ended.
-type farewell uint8
+type disconnectKind uint8
 
 const (
-	partedByFault       farewell = iota // The connection broke or was forced down, or it is still up.
-	partedFromPrimary                   // It ended in order beside a Primary, and our disks were not outdated for it.
-	partedFromSecondary                 // It ended in order, and the peer was Secondary.
+	endedByFault         disconnectKind = iota // The connection broke or was forced down, or it is still up.
+	endedBesidePrimary                         // It ended in order beside a Primary, and our disks were not outdated for it.
+	endedBesideSecondary                       // It ended in order, and the peer was Secondary.
 )
 
-// partInOrder notes that the connection ends by agreement. It reports whether our disks have to be
+// noteOrderlyDisconnect notes that the connection ends by agreement. It reports whether our disks have to be
 // outdated, because the peer goes on as Primary.
-func (n *Connection) partInOrder() (outdates bool) {
+func (n *Connection) noteOrderlyDisconnect() (outdates bool) {
 	switch {
 	case n.role != state.Primary:
-		n.parting = partedFromSecondary
+		n.lastDisconnect = endedBesideSecondary
 	case n.isUrbdPair():
-		n.parting = partedFromPrimary
+		n.lastDisconnect = endedBesidePrimary
 	default:
 		return true
 	}
@@ -304,8 +304,8 @@ func (p *PeerDevice) dispensable(want access) bool {
 		// cases we rely on the nodes that we have met.
 		return (want == toRead || !p.dev.store.IsOpen()) && p.dev.c.hasMetCluster()
 	}
-	failOver := n.parting == partedByFault && n.state != state.StandAlone
-	return n.expectsAutoPromote() && (failOver || n.parting == partedFromSecondary)
+	failOver := n.lastDisconnect == endedByFault && n.state != state.StandAlone
+	return n.expectsAutoPromote() && (failOver || n.lastDisconnect == endedBesideSecondary)
 }
 
 // hasMetCluster reports whether this node has been connected to some node of DRBD 9's kind since up.

@@ -27,7 +27,7 @@ func TestConsentWaitsForOpeners9(t *testing.T) {
 			w.run()
 		}
 		want := answer == OpenersNone
-		if w.a.c.Primary() != want || (w.b.c.conns[0].role == state.Primary) != want || !w.b.c.nine.free() {
+		if w.a.c.Primary() != want || (w.b.c.conns[0].role == state.Primary) != want || !w.b.c.drbd9.free() {
 			t.Errorf("answer %d: the peer is %v, and is taken for %v", answer, w.a.c.role, w.b.c.conns[0].role)
 		}
 	}

@@ -22,11 +22,11 @@ func TestWriteWaitsForAnswer(t *testing.T) {
 	r.request(OpWrite, 1, 0, 4096)
 	r.request(OpWrite, 2, 8, 4096)
 	r.promote()
-	if !slices.Equal(r.knocks, []Knock{{Write: true}}) || r.d().door.n != 2 {
-		t.Fatalf("knocks %v, %d requests wait", r.knocks, r.d().door.n)
+	if !slices.Equal(r.accessQueries, []AccessQuery{{Write: true}}) || r.d().admission.n != 2 {
+		t.Fatalf("knocks %v, %d requests wait", r.accessQueries, r.d().admission.n)
 	}
 	r.command(Command{Kind: CmdAdmit})
-	if r.d().door.n != 0 || r.last(wire.PData) == nil {
+	if r.d().admission.n != 0 || r.last(wire.PData) == nil {
 		t.Error("the writes did not start")
 	}
 }
@@ -36,11 +36,11 @@ func TestRefusedWriteLeavesRead(t *testing.T) {
 	r := askingPair(t)
 	r.request(OpWrite, 1, 0, 4096)
 	r.request(OpRead, 2, 0, 4096)
-	r.command(Command{Kind: CmdAdmit, Refused: &r.knocks[0]})
+	r.command(Command{Kind: CmdAdmit, Refused: &r.accessQueries[0]})
 	r.command(Command{Kind: CmdBeginReading})
 	r.command(Command{Kind: CmdAdmit})
-	if !slices.Equal(r.knocks, []Knock{{Write: true}, {}}) || !slices.Equal(r.done, []Completion{{Tag: 1, Errno: errIO}, {Tag: 2}}) {
-		t.Errorf("knocks %v, completed %v", r.knocks, r.done)
+	if !slices.Equal(r.accessQueries, []AccessQuery{{Write: true}, {}}) || !slices.Equal(r.done, []Completion{{Tag: 1, Errno: errIO}, {Tag: 2}}) {
+		t.Errorf("knocks %v, completed %v", r.accessQueries, r.done)
 	}
 	if rv := r.p().grant(twopc.Request{Want: twopc.WantPrimary}); rv != state.SSPrimaryReader {
 		t.Errorf("the peer's promotion beside a reader: %v", rv)
@@ -95,8 +95,8 @@ func TestConsentWaitsForOpeners84(t *testing.T) {
 				t.Fatal("the reader was refused")
 			}
 			for i, answer := range x.answers {
-				if r.last(wire.PStateChgReply) != nil || len(r.knocks) != i+1 || r.knocks[i] != (Knock{Promotion: true, Peer: rigPeer}) {
-					t.Fatalf("before answer %d: reply %v, knocks %v", i, r.last(wire.PStateChgReply), r.knocks)
+				if r.last(wire.PStateChgReply) != nil || len(r.accessQueries) != i+1 || r.accessQueries[i] != (AccessQuery{Promotion: true, Peer: rigPeer}) {
+					t.Fatalf("before answer %d: reply %v, knocks %v", i, r.last(wire.PStateChgReply), r.accessQueries)
 				}
 				r.command(Command{Kind: CmdOpeners, Peer: rigPeer, Openers: answer})
 			}
@@ -127,8 +127,8 @@ func TestConsentWithTwoPrimaries(t *testing.T) {
 	r.pair()
 	r.c.cfg.AskOpeners = true
 	r.data(promotionRequest84())
-	if len(r.knocks) != 0 || r.n().role != state.Primary {
-		t.Errorf("knocks %v, the peer is %v", r.knocks, r.n().role)
+	if len(r.accessQueries) != 0 || r.n().role != state.Primary {
+		t.Errorf("knocks %v, the peer is %v", r.accessQueries, r.n().role)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestRefusedWritesAreCounted(t *testing.T) {
 	r.request(OpWrite, 1, 0, 4096)
 	r.request(OpWrite, 2, 8, 4096)
 	r.request(OpRead, 3, 16, 4096)
-	answer := &Command{Kind: CmdAdmit, Refused: &r.knocks[0]}
+	answer := &Command{Kind: CmdAdmit, Refused: &r.accessQueries[0]}
 	r.step(Event{Kind: EvCommand, Cmd: answer})
 	if answer.Failed != 2 {
 		t.Errorf("%d writes were counted, completions %v", answer.Failed, r.done)

@@ -39,12 +39,12 @@ func (d *Device) shownData() shownData {
 	if d.disk != state.UpToDate {
 		for _, p := range d.peerDevices() {
 			if p != nil && p.established() && p.disk == state.UpToDate {
-				return shownData{plainGen(p.peerStanding().Gen), true}
+				return shownData{plainGen(p.peerReport().Gen), true}
 			}
 		}
 	}
 	if d.disk == state.UpToDate || d.disk == state.Consistent || d.disk == state.Outdated {
-		return shownData{gen: plainGen(d.lineage.Current())}
+		return shownData{gen: plainGen(d.gens.Current())}
 	}
 	return shownData{}
 }

@@ -91,7 +91,7 @@ func (p *PeerDevice) sendSizes(ask bool, dds uint16) {
 	if d.hasNewDisk() && p.conn.tellsOfNewDisks() {
 		s.DDSFlags |= wire.DDSFNewDisk
 	}
-	s.DDSFlags |= p.flagsAboutSums()
+	s.DDSFlags |= p.checksumFlags()
 	if ask {
 		s.CSize = 0
 	}
@@ -173,14 +173,14 @@ func (p *PeerDevice) sendStateAs(conn uint8) {
 	if p.knowsRemoval {
 		return
 	}
-	p.sendTally()
+	p.sendALSeq()
 	w := p.word(conn)
 	if p.dev.c.isCluster() {
 		p.exchange().word = w
-		if p.conn.sendsStandings() {
-			p.sendStanding()
+		if p.conn.sendsReports() {
+			p.sendStatusReport()
 		} else {
-			w = kernelpeer.StateToSend(w, p.exchange().told.Flags)
+			w = kernelpeer.StateToSend(w, p.exchange().sentUUIDs.Flags)
 		}
 	}
 	p.sendOn(wire.Data, wire.PState).Packet.State = w | p.leftBehindFlag()

@@ -111,12 +111,12 @@ func (d *Device) sizeWithoutTransaction() unit.Sector {
 // hasNewDisk reports whether our disk still has the generation with which it was created. A disk of day 0 keeps that
 // generation until its first resync has ended.
 func (d *Device) hasNewDisk() bool {
-	return d.store.IsOpen() && d.isGenerationOfNewDisks(d.lineage.Current())
+	return d.store.IsOpen() && d.isGenerationOfNewDisks(d.gens.Current())
 }
 
 // isGenerationOfNewDisks reports whether gen is one with which disks are created.
 func (d *Device) isGenerationOfNewDisks(gen uint64) bool {
-	return uuid.Same(gen, uuid.JustCreated) || d.isFirstDay(gen)
+	return uuid.Same(gen, uuid.JustCreated) || d.isDayZero(gen)
 }
 
 // diskOutside finds another node that is known to have a disk and is not in the given set.
@@ -146,7 +146,7 @@ func minNonZero[T unit.Sector | int64](a, b T) T {
 // determineSize gives the volume the size that is agreed on now, in the bitmap, in the superblock and toward
 // applications. The bits of new space are set unless noResync is true. Mirrors drbd_determine_dev_size.
 func (d *Device) determineSize(assume, noResync bool) sizeChange {
-	d.place.sizesTold = true
+	d.cluster.sizesTold = true
 	return d.changeSize(d.newSize(d.userSize, assume), noResync)
 }
 
@@ -176,7 +176,7 @@ func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
 func (d *Device) writeSize(r store.Resize) {
 	grows := r.From != 0 && r.To > r.From
 	if grows {
-		d.lineage.BeginStoring()
+		d.gens.BeginStoring()
 	}
 	d.store.Resize(r, d.crashedWithoutLog(), func(ok bool) {
 		if grows {
@@ -202,7 +202,7 @@ func (d *Device) setSize(s unit.Sector) {
 // generations, because no node would synchronise the new space otherwise. Outdated disks count too, because such a
 // handshake makes them UpToDate.
 func (p *PeerDevice) mustClaim(peerRole state.Role, peerDisk state.Disk) bool {
-	said, _ := p.dev.lineage.Heard(int(p.conn.peer))
+	said, _ := p.dev.gens.Heard(int(p.conn.peer))
 	return p.grew && min(p.dev.shownDisk(), peerDisk) >= state.Outdated && p.gen().Bitmap == 0 &&
 		said.Bitmap == 0 && p.claimsNewSpace(peerRole)
 }
@@ -244,12 +244,12 @@ func (p *PeerDevice) syncGrowth(peerRole state.Role, peerDisk state.Disk) {
 // decide which of the two gives way.
 func (p *PeerDevice) yieldClaim(peerRole state.Role) bool {
 	d := p.dev
-	said, _ := d.lineage.Heard(int(p.conn.peer))
+	said, _ := d.gens.Heard(int(p.conn.peer))
 	first := said.DirtyBits > 0 || peerRole == state.Primary || !p.conn.resolve
-	if d.c.inUse() || !first || !p.onlyNewSpace() || said.Bitmap == 0 || !uuid.Same(d.lineage.Current(), said.Current) {
+	if d.c.inUse() || !first || !p.onlyNewSpace() || said.Bitmap == 0 || !uuid.Same(d.gens.Current(), said.Current) {
 		return false
 	}
-	d.lineage.DropBitmap(int(p.conn.peer))
+	d.gens.DropBitmap(int(p.conn.peer))
 	d.store.Sync(nil)
 	return true
 }
@@ -273,7 +273,7 @@ func (p *PeerDevice) claimsNewSpace(peerRole state.Role) bool {
 // peer that went on as Primary.
 func (p *PeerDevice) onlyNewSpace() bool {
 	g := p.gen()
-	return p.dev.lineage.Claimed(&g) && p.hasNoBitsInOldSpace()
+	return p.dev.gens.Claimed(&g) && p.hasNoBitsInOldSpace()
 }
 
 // hasNoBitsInOldSpace reports whether the volume has grown, and has no bits toward the peer below its former size.
@@ -339,8 +339,8 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	if s.MaxBioSize < unit.SectorSize {
 		return fmt.Errorf("max_bio_size %d", s.MaxBioSize)
 	}
-	if p.needsRoomOfSums(s) {
-		p.giveWayForPeer(s)
+	if p.needsChecksumRoom(s) {
+		p.releaseChecksumRoom(s)
 		return nil
 	}
 	if p.needsHeldRoom(s) {
@@ -385,9 +385,9 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	losesData := next < d.size && (d.disk >= state.Outdated || c.isCluster() && d.anyMember(needsMore))
 	if losesData && (!p.established() || p.disk == state.Diskless) {
 		d.userSize, d.conf.DiskSize = was, optionBefore
-		p.refuseSize(misfit{
+		p.refuseSize(sizeMismatch{
 			objection: objection{state.CausePeerDiskTooSmall, fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)},
-			mayGrow:   p.saysItHasSums(s) && s.DSize < d.size && minNonZero(d.size, user) == d.size,
+			mayGrow:   p.reportsChecksums(s) && s.DSize < d.size && minNonZero(d.size, user) == d.size,
 		})
 		return nil
 	}
@@ -421,7 +421,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 // then keeps its size even if it is Inconsistent, because it gets that peer's blocks.
 func (p *PeerDevice) needsMoreThan(size unit.Sector) bool {
 	sendsBlocks := p.disk == state.UpToDate || p.conn.role == state.Primary
-	return sendsBlocks && max(p.peerStanding().Size, p.exchange().agreedSize) > size
+	return sendsBlocks && max(p.peerReport().Size, p.exchange().agreedSize) > size
 }
 
 // sizeWithoutDisk adopts the peer's size on a node that has no disk.
@@ -438,9 +438,9 @@ func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 		return nil // The peer has no disk either.
 	}
 	if next < d.size && c.role == state.Primary {
-		p.refuseSize(misfit{
+		p.refuseSize(sizeMismatch{
 			objection: objection{state.CausePeerDeviceSmaller, fmt.Sprintf("The peer's device is smaller (%d < %d sectors) than ours in use", next, d.size)},
-			mayGrow:   c.isCluster() && p.conn.sendsStandings() && minNonZero(s.DSize, s.USize) >= d.size || p.saysItHasSums(s) && s.DSize < d.size,
+			mayGrow:   c.isCluster() && p.conn.sendsReports() && minNonZero(s.DSize, s.USize) >= d.size || p.reportsChecksums(s) && s.DSize < d.size,
 		})
 		return nil
 	}
@@ -465,7 +465,7 @@ func limitsOf(s *wire.Sizes) QueueLimits {
 // has grown first, and waits for this.
 func (p *PeerDevice) resizedByPeer(change sizeChange, sync bool) {
 	if p.established() && p.conn.asksRole() {
-		p.news = sizeNews{true, change, sync}
+		p.deferred = deferredResize{true, change, sync}
 		return
 	}
 	pending := p.resizing
@@ -506,8 +506,8 @@ func (p *PeerDevice) givesNewSpace() bool {
 func (n *Connection) notePromotionAnswer(rv state.RV) {
 	n.granted = rv.OK()
 	n.eachPeerDevice(func(p *PeerDevice) {
-		news := p.news
-		p.news = sizeNews{}
+		news := p.deferred
+		p.deferred = deferredResize{}
 		if news.is && n.usable() && p.established() {
 			p.resizedByPeer(news.change, news.sync)
 		}

@@ -13,7 +13,7 @@ import (
 // lets the disk offer, so data and checksums cannot overlap.
 
 // changeChecksumEpoch stores another checksum epoch, and adopts the capacity that the disk has with it.
-func (d *Device) changeSeal(cmd *Command) {
+func (d *Device) changeChecksumEpoch(cmd *Command) {
 	k := cmd.Capacity
 	offersLess := k != nil && k.MaxSize < d.maxSize
 	switch {
@@ -31,7 +31,7 @@ func (d *Device) changeSeal(cmd *Command) {
 	if k != nil {
 		d.maxSize = k.MaxSize
 	}
-	d.store.ChangeSeal(cmd.Seal, d.c.replyWhenStored(cmd, state.SSSuccess))
+	d.store.ChangeChecksumEpoch(cmd.ChecksumEpoch, d.c.replyWhenStored(cmd, state.SSSuccess))
 	for _, p := range d.peerDevices() {
 		switch {
 		case !offersLess || p == nil || !p.introduced || !p.conn.usable():
@@ -43,33 +43,33 @@ func (d *Device) changeSeal(cmd *Command) {
 	}
 }
 
-// keepsRoomForSums reports whether the volume could be larger if the shell gave up the checksums of our disk.
-func (d *Device) keepsRoomForSums() bool {
-	return d.c.cfg.AskSize && d.attached() && d.pinned == 0 && d.store.Seal().WantsSums() && d.maxSize < d.store.Layout().MaxData
+// reservesChecksumRoom reports whether the volume could be larger if the shell gave up the checksums of our disk.
+func (d *Device) reservesChecksumRoom() bool {
+	return d.c.cfg.AskSize && d.attached() && d.pinned == 0 && d.store.ChecksumEpoch().WantsChecksums() && d.maxSize < d.store.Layout().MaxData
 }
 
 // offersChecksumRoom reports whether the size that we offer the peer includes the room of our checksums. A peer that
 // does not know of checksums would refuse a smaller disk for good. Only a new disk makes that offer, because the volume
 // may grow by it.
-func (p *PeerDevice) promisesRoomOfSums() bool {
-	return !p.conn.knowsSums() && p.dev.keepsRoomForSums() && p.dev.hasNewDisk()
+func (p *PeerDevice) offersChecksumRoom() bool {
+	return !p.conn.knowsStoredChecksums() && p.dev.reservesChecksumRoom() && p.dev.hasNewDisk()
 }
 
 // offer returns the room that P_SIZES tells the peer.
 func (p *PeerDevice) offer() unit.Sector {
-	if p.promisesRoomOfSums() {
+	if p.offersChecksumRoom() {
 		return p.dev.store.Layout().MaxData
 	}
 	return p.dev.offer()
 }
 
 // checksumFlags returns the flags of a P_SIZES by which the nodes find out which disk has to give up its checksums.
-func (p *PeerDevice) flagsAboutSums() (dds uint16) {
+func (p *PeerDevice) checksumFlags() (dds uint16) {
 	d := p.dev
-	if !p.conn.knowsSums() {
+	if !p.conn.knowsStoredChecksums() {
 		return 0
 	}
-	if d.keepsRoomForSums() || d.holdsRoomBack() {
+	if d.reservesChecksumRoom() || d.holdsRoomBack() {
 		dds |= wire.DDSFHasSums
 	}
 	if d.disk >= state.Outdated || d.c.role == state.Primary {
@@ -78,8 +78,8 @@ func (p *PeerDevice) flagsAboutSums() (dds uint16) {
 	return dds
 }
 
-func (p *PeerDevice) saysItHasSums(s *wire.Sizes) bool {
-	return p.conn.knowsSums() && s.DDSFlags&wire.DDSFHasSums != 0
+func (p *PeerDevice) reportsChecksums(s *wire.Sizes) bool {
+	return p.conn.knowsStoredChecksums() && s.DDSFlags&wire.DDSFHasSums != 0
 }
 
 // needsChecksumRoom reports whether the peer that has sent s needs a larger volume than our disk can hold beside its
@@ -87,30 +87,30 @@ func (p *PeerDevice) saysItHasSums(s *wire.Sizes) bool {
 //
 // The checksums are given up even if their room is not enough. The peer retries for as long as we have them, and only
 // then refuses us for good.
-func (p *PeerDevice) needsRoomOfSums(s *wire.Sizes) bool {
+func (p *PeerDevice) needsChecksumRoom(s *wire.Sizes) bool {
 	d := p.dev
-	if !d.keepsRoomForSums() {
+	if !d.reservesChecksumRoom() {
 		return false
 	}
 	var needed unit.Sector
 	whole := d.store.Layout().MaxData
 	switch {
-	case p.conn.knowsSums() && s.DDSFlags&wire.DDSFKeepsSize != 0:
+	case p.conn.knowsStoredChecksums() && s.DDSFlags&wire.DDSFKeepsSize != 0:
 		needed = s.CSize
-	case p.promisesRoomOfSums():
+	case p.offersChecksumRoom():
 		needed = min(max(s.DSize, s.CSize), whole)
-	case d.hasNewDisk() && d.sizeOfUsedDisks() == 0 && !p.saysItHasSums(s) && s.DSize != 0 && s.CSize <= whole:
+	case d.hasNewDisk() && d.sizeOfUsedDisks() == 0 && !p.reportsChecksums(s) && s.DSize != 0 && s.CSize <= whole:
 		needed = s.CSize // The peer's new meta data may lie behind data that fill its disk, and that are to be adopted.
 	}
 	return needed > d.maxSize && minNonZero(needed, minNonZero(d.conf.DiskSize, s.USize)) > d.maxSize
 }
 
 // releaseChecksumRoom asks the shell to give up the checksums, and reconnects when it has had the time for that.
-func (p *PeerDevice) giveWayForPeer(s *wire.Sizes) {
+func (p *PeerDevice) releaseChecksumRoom(s *wire.Sizes) {
 	c, needed := p.dev.c, s.CSize
-	if p.promisesRoomOfSums() {
+	if p.offersChecksumRoom() {
 		needed = max(needed, s.DSize)
 	}
 	c.out.Resize = append(c.out.Resize, Resize{Vol: int(p.dev.vol), Size: needed, TooSmall: true})
-	p.conn.endForMisfit(misfit{objection: objection{state.CauseAnew, "The peer needs the room that our disk keeps for checksums"}, mayGrow: true})
+	p.conn.endForSizeMismatch(sizeMismatch{objection: objection{state.CauseReconnect, "The peer needs the room that our disk keeps for checksums"}, mayGrow: true})
 }

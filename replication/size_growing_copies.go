@@ -13,7 +13,7 @@ import (
 // peer may get the commit, and say that it is Inconsistent, before we get the commit.
 func (d *Device) noteCopiesBeforeResize() {
 	for p := range d.members() {
-		if d.c.role == state.Primary && p.conn.sendsStandings() && p.disk == state.UpToDate {
+		if d.c.role == state.Primary && p.conn.sendsReports() && p.disk == state.UpToDate {
 			d.growingCopies |= p.conn.node()
 		}
 	}

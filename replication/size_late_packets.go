@@ -16,7 +16,7 @@ func (p *PeerDevice) shrinksOnlyByTransaction() bool {
 // Only the peer's status report shows when it has heard of that resize, so the packets of a pair are left as they are.
 func (p *PeerDevice) correctLateSizes(s *wire.Sizes) *wire.Sizes {
 	w := p.exchange()
-	if !p.shrinksOnlyByTransaction() || !w.hasStanding || w.agreedSize == 0 || s.CSize == 0 {
+	if !p.shrinksOnlyByTransaction() || !w.hasReport || w.agreedSize == 0 || s.CSize == 0 {
 		return s
 	}
 	precedesGrowth, precedesShrink := s.CSize < w.agreedSize, s.CSize > w.agreedSize && s.CSize == w.heard.Size

@@ -24,7 +24,7 @@ func (d *Device) syncNewSpace(primaries, from, to nodes.Set) {
 		from, to = primaries, 0
 	}
 	for _, p := range d.peerDevices() {
-		if p == nil || p.slot < 0 || d.c.isCluster() && (p.conn.sendsStandings() || d.source() != nil) {
+		if p == nil || p.slot < 0 || d.c.isCluster() && (p.conn.sendsReports() || d.source() != nil) {
 			continue
 		}
 		switch peer, ready := int(p.conn.peer), p.repl == state.Established && p.disk.HasData() && d.disk.HasData(); {
@@ -78,7 +78,7 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 		if q == nil || change == sizeUnchanged || !q.established() || !q.conn.usable() {
 			continue
 		}
-		if q.repl == state.WFBitMapS && d.c.isCluster() && q.conn.sendsStandings() {
+		if q.repl == state.WFBitMapS && d.c.isCluster() && q.conn.sendsReports() {
 			// The peer may have changed its size before our bitmap arrived, and would wait for the rest of it.
 			q.conn.connectAnew("the size changed during an exchange of bitmaps: connecting anew")
 			continue
@@ -101,7 +101,7 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 // past the other's end. except is the peer with which the new size was worked out, or nil.
 func (d *Device) repeatHandshakes(except *PeerDevice) {
 	for _, q := range d.peerDevices() {
-		if q != nil && q != except && q.introduced && q.conn.usable() && !q.conn.link.joined && q.conn.sendsStandings() {
+		if q != nil && q != except && q.introduced && q.conn.usable() && !q.conn.link.joined && q.conn.sendsReports() {
 			q.conn.connectAnew("the size of the volume has changed during the handshake: connecting anew")
 		}
 	}
@@ -110,11 +110,11 @@ func (d *Device) repeatHandshakes(except *PeerDevice) {
 // grewInCluster has the urbd nodes of a cluster synchronise new space as they do any other difference. Of the disks
 // that a Primary writes to, one stays UpToDate: the Primary's own, or else the one with the lowest node-id.
 func (d *Device) grewInCluster() {
-	if !d.c.isCluster() || d.disk <= state.Inconsistent || d.place.leads {
+	if !d.c.isCluster() || d.disk <= state.Inconsistent || d.cluster.leads {
 		return
 	}
-	if !d.place.follows {
-		d.restamp(d.place.stamp.Rank)
+	if !d.cluster.follows {
+		d.restamp(d.cluster.stamp.Rank)
 		return
 	}
 	if d.getsNewSpace() {
@@ -125,15 +125,15 @@ func (d *Device) grewInCluster() {
 // getsNewSpace reports whether our disk follows a Primary and is not the disk that stays UpToDate when the
 // volume grows.
 func (d *Device) getsNewSpace() bool {
-	return d.place.follows && d.anyMember(func(p *PeerDevice) bool {
-		return p.conn.sendsStandings() && p.disk == state.UpToDate && (p.leads() || p.conn.peer < d.c.cfg.NodeID)
+	return d.cluster.follows && d.anyMember(func(p *PeerDevice) bool {
+		return p.conn.sendsReports() && p.disk == state.UpToDate && (p.leads() || p.conn.peer < d.c.cfg.NodeID)
 	})
 }
 
 // missesSourceOfNewSpace reports whether our disk would stay UpToDate in a growth only because it is not connected to
 // the disk that has to give it the new space. Both disks would keep the stamp of their diskless Primary.
 func (d *Device) missesSourceOfNewSpace(dds uint16) bool {
-	if dds&(wire.DDSFForced|wire.DDSFNoResync) != 0 || d.disk != state.UpToDate || !d.place.follows || d.place.leads || d.getsNewSpace() {
+	if dds&(wire.DDSFForced|wire.DDSFNoResync) != 0 || d.disk != state.UpToDate || !d.cluster.follows || d.cluster.leads || d.getsNewSpace() {
 		return false
 	}
 	for _, p := range d.peerDevices() {
@@ -168,7 +168,7 @@ func (d *Device) completeResize() {
 		return
 	}
 	for p := range d.members() {
-		if w := p.exchange(); w.hasStanding && w.heard.Size != 0 && w.heard.Size < d.size {
+		if w := p.exchange(); w.hasReport && w.heard.Size != 0 && w.heard.Size < d.size {
 			p.sendSizes(false, 0)
 		}
 	}
@@ -193,7 +193,7 @@ func (d *Device) growsByTransaction() bool {
 // growIfAllHaveRoom proposes a resize if sizes have been announced since it last compared them, all disks are
 // connected and UpToDate, and each has room for more.
 func (d *Device) growIfAllHaveRoom() {
-	if !d.place.sizesTold || d.disk != state.UpToDate || d.bitmapInUse() || d.store.IsMoving() || d.sizing != (sizing9{}) || !d.growsByTransaction() {
+	if !d.cluster.sizesTold || d.disk != state.UpToDate || d.bitmapInUse() || d.store.IsMoving() || d.sizing != (sizing9{}) || !d.growsByTransaction() {
 		return
 	}
 	room := minNonZero(d.offer(), d.userSize)
@@ -206,7 +206,7 @@ func (d *Device) growIfAllHaveRoom() {
 			room = min(room, p.peerSize)
 		}
 	}
-	d.place.sizesTold = false
+	d.cluster.sizesTold = false
 	if room > d.size && d.anyMember(func(p *PeerDevice) bool { return !p.client() }) {
 		d.proposeGrowth()
 	}
@@ -227,14 +227,14 @@ const (
 // growthEnded handles the result of a resize that proposeGrowth has proposed. If a node has refused, for
 // example because it is in a resync with a third node, the resize is proposed again later.
 func (d *Device) growthEnded(rv state.RV, _ string) {
-	pl := &d.place
-	if rv.OK() || pl.growthRefused == growthTries {
-		pl.growthRefused = 0
+	cs := &d.cluster
+	if rv.OK() || cs.growthRefused == growthTries {
+		cs.growthRefused = 0
 		return
 	}
-	pl.growthRefused++
-	d.c.whenOrAt(d.c.now+int64(growthPause)<<pl.growthRefused, func() bool { return false }, func() {
-		pl.sizesTold = true
+	cs.growthRefused++
+	d.c.whenOrAt(d.c.now+int64(growthPause)<<cs.growthRefused, func() bool { return false }, func() {
+		cs.sizesTold = true
 		d.c.markRulesDue()
 	})
 }
@@ -247,7 +247,7 @@ func (d *Device) followServers() {
 	if d.disk != state.Diskless || size == 0 {
 		return
 	}
-	if mayShrink := !d.c.inUse() && d.size != d.place.agreedSize; size > d.size || size < d.size && mayShrink {
+	if mayShrink := !d.c.inUse() && d.size != d.cluster.agreedSize; size > d.size || size < d.size && mayShrink {
 		d.setSize(size)
 	}
 }
@@ -278,7 +278,7 @@ func (d *Device) fitUnusedDisk() {
 func (d *Device) sizeOfUsedDisks() (size unit.Sector) {
 	for p := range d.members() {
 		theirs := &p.exchange().heard
-		isRecent := p.exchange().hasStanding && state.Repl(p.peerRepl) >= state.Established
+		isRecent := p.exchange().hasReport && state.Repl(p.peerRepl) >= state.Established
 		if isRecent && theirs.Disk >= state.Inconsistent && !d.isGenerationOfNewDisks(theirs.Gen) {
 			size = max(size, theirs.Size, p.exchange().agreedSize)
 		}

@@ -96,8 +96,8 @@ func (d *Device) resizeCluster(cmd *Command) {
 	})
 }
 
-// outcomePatience is how long the shell waits at most for the end of another node's resize, in ns.
-const outcomePatience = 5e9
+// resizeOutcomeTimeout is how long the shell waits at most for the end of another node's resize, in ns.
+const resizeOutcomeTimeout = 5e9
 
 // makeRoom takes the capacity that the shell has measured for another node's resize. The shell gets its
 // answer only when the new size is known, because it then makes a block device of that size.
@@ -105,7 +105,7 @@ func (d *Device) makeRoom(cmd *Command) {
 	c := d.c
 	d.stuck, d.ready.isZeroing = cmd.InUse, cmd.IsZeroing
 	d.takeCapacity(cmd, func() {
-		c.whenOrAt(c.now+outcomePatience, func() bool { return !d.beingResized() && len(c.nine.twoPC.Out) == 0 },
+		c.whenOrAt(c.now+resizeOutcomeTimeout, func() bool { return !d.beingResized() && len(c.drbd9.twoPC.Out) == 0 },
 			func() { c.reply(cmd.ID, state.SSSuccess, "") })
 	})
 	d.measured()

@@ -30,7 +30,7 @@ func (c *Core) speaks9() bool {
 
 // beingResized reports whether the running transaction is a resize of this volume.
 func (d *Device) beingResized() bool {
-	ch := d.c.nine.twoPC.Tally().Change
+	ch := d.c.drbd9.twoPC.Votes().Change
 	return ch.Resize.Is && ch.Volume == d.vol
 }
 
@@ -48,7 +48,7 @@ func (d *Device) propose(cmd *Command, then func(state.RV, string)) {
 
 // prepareWhenFree begins the transaction of w when no other one runs, unless w has ended by then.
 func (d *Device) prepareWhenFree(w *proposal) {
-	d.c.when(d.c.nine.free, func() {
+	d.c.when(d.c.drbd9.free, func() {
 		if d.sizing.own == w {
 			d.prepareResize()
 		}
@@ -68,8 +68,8 @@ func (d *Device) prepareResize() {
 	t.Begin(c.now, id.TID, twopc.Change{Volume: d.vol, Target: twopc.NoNode,
 		Resize: twopc.Resize{Is: true, UserSize: uint64(w.cmd.Size), Flags: d.flagsOfProposal(w)}}, twopc.Vote{Kind: twopc.Later})
 	c.mayProceed = true
-	c.when(func() bool { return t.Tally().ID != id || t.LeftToUs() }, func() {
-		if t.Tally().ID == id {
+	c.when(func() bool { return t.Votes().ID != id || t.LeftToUs() }, func() {
+		if t.Votes().ID == id {
 			d.decideResize()
 			c.mayProceed = true
 		}
@@ -114,7 +114,7 @@ func (d *Device) bitmapInUse() bool {
 // not change.
 func (d *Device) decideResize() {
 	t, w := d.c.transactions(), d.sizing.own
-	votes, size := t.Tally(), d.size
+	votes, size := t.Votes(), d.size
 	d.noteCopiesBeforeResize()
 	w.rv, w.text = d.mayPropose()
 	switch {
@@ -194,7 +194,7 @@ func (d *Device) proposed(rv state.RV, text string) {
 // tryResize takes part in another node's resize. We vote when our backing device has been measured.
 func (c *Core) tryResize(m *twopc.Message) twopc.Vote {
 	for _, n := range c.connections() {
-		if n != nil && n.wish != nil { // The shell measures nothing until the command that waits here has ended.
+		if n != nil && n.pendingChange != nil { // The shell measures nothing until the command that waits here has ended.
 			return twopc.Vote{Kind: twopc.Retry}
 		}
 	}
@@ -210,7 +210,7 @@ func (c *Core) tryResize(m *twopc.Message) twopc.Vote {
 		d.sizing.measuring = true
 		c.out.Resize = append(c.out.Resize, d.askedOfShell(unit.Sector(m.Change.Resize.UserSize), m.Change.Resize.Flags))
 	}
-	over := func() bool { return c.nine.twoPC.Tally().ID != id }
+	over := func() bool { return c.drbd9.twoPC.Votes().ID != id }
 	// We must not vote from within this call, because the transaction does not wait for our vote yet.
 	c.waiters = append(c.waiters, waiter{
 		ready: func() bool {
@@ -239,26 +239,26 @@ func (c *Core) voteOnResize(d *Device) {
 	if d != nil {
 		d.noteCopiesBeforeResize()
 	}
-	switch asked := unit.Sector(t.Tally().Change.Resize.UserSize); {
+	switch asked := unit.Sector(t.Votes().Change.Resize.UserSize); {
 	case d != nil && (d.bitmapInUse() || asked != 0 && asked < d.size && c.inUse()):
 		t.Decide(twopc.No)
 	case d != nil && d.stuck && (asked == 0 || asked > d.size):
 		// An offer of the old size would tell the initiator that our disk is yet to grow.
 		t.Decide(twopc.No)
-	case d != nil && (d.disk < state.Inconsistent && d.hidesMissingDisk() || d.missesSourceOfNewSpace(t.Tally().Change.Resize.Flags)):
+	case d != nil && (d.disk < state.Inconsistent && d.hidesMissingDisk() || d.missesSourceOfNewSpace(t.Votes().Change.Resize.Flags)):
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, uint64(d.size))
 	case d == nil || d.disk < state.Inconsistent:
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, anyRoom)
 	case d.resizeWaits() || d.ready.isZeroing:
 		t.Decide(twopc.Retry)
-	case t.Tally().Change.Resize.Flags&wire.DDSFIfZeroed != 0 && !d.hasZeroedRoom():
+	case t.Votes().Change.Resize.Flags&wire.DDSFIfZeroed != 0 && !d.hasZeroedRoom():
 		t.Decide(twopc.No)
 	default:
 		room := d.offer()
 		if d.hidesMissingDisk() {
 			room = min(room, d.size)
 		}
-		d.place.yieldsToResize = d.getsNewSpace()
+		d.cluster.yieldsToResize = d.getsNewSpace()
 		t.Offer(twopc.Vote{Kind: twopc.Yes, Primaries: d.selfIfPrimary()}, uint64(room))
 	}
 }
@@ -269,7 +269,7 @@ func (c *Core) voteOnResize(d *Device) {
 // volume, because it knows no size then. The result is false for a forced resize.
 func (d *Device) hidesMissingDisk() bool {
 	t := d.c.transactions()
-	if isForced := t.Tally().Change.Resize.Flags&wire.DDSFForced != 0; isForced || d.size == 0 {
+	if isForced := t.Votes().Change.Resize.Flags&wire.DDSFForced != 0; isForced || d.size == 0 {
 		return false
 	}
 	_, isMissingBehindUs := d.diskOutside(^(t.Asked() & d.unmeasuredPeers()))
@@ -283,7 +283,7 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 	if d == nil {
 		return
 	}
-	d.place.yieldsToResize = false
+	d.cluster.yieldsToResize = false
 	c.markRulesDue() // A generation or an offer of a resync may have waited for this.
 	d.dropped = o.Change.Resize
 	if o.Kind == twopc.Commit {
@@ -329,7 +329,7 @@ func (d *Device) commitSize(o *twopc.Out) {
 		d.pinned = size
 	}
 	if !disk {
-		d.place.agreedSize = size
+		d.cluster.agreedSize = size
 		d.setSize(size)
 		return
 	}
@@ -351,7 +351,7 @@ func (p *PeerDevice) inVolume(sector unit.Sector, bytes, limit uint32) error {
 	}
 	resize := d.dropped
 	if d.beingResized() {
-		resize = d.c.nine.twoPC.Tally().Change.Resize
+		resize = d.c.drbd9.twoPC.Votes().Change.Resize
 	}
 	if !resize.Is {
 		return err
@@ -369,7 +369,7 @@ func (d *Device) followClientSize() {
 		return
 	}
 	for p := range d.members() {
-		if s := &p.exchange().heard; p.conn.sendsStandings() && p.leads() && s.Disk == state.Diskless && s.Size > d.size && s.Size <= d.offer() {
+		if s := &p.exchange().heard; p.conn.sendsReports() && p.leads() && s.Disk == state.Diskless && s.Size > d.size && s.Size <= d.offer() {
 			d.commitSize(&twopc.Out{Size: uint64(s.Size), Change: twopc.Change{Resize: d.dropped}})
 			d.dropped.Is = false
 			return

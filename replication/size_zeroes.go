@@ -68,7 +68,7 @@ func (d *Device) holdsRoomBack() bool {
 // not offer yet.
 func (p *PeerDevice) needsHeldRoom(s *wire.Sizes) bool {
 	d := p.dev
-	keepsSize := s.DDSFlags&wire.DDSFKeepsSize != 0 || !p.conn.knowsSums()
+	keepsSize := s.DDSFlags&wire.DDSFKeepsSize != 0 || !p.conn.knowsStoredChecksums()
 	return keepsSize && d.holdsRoomBack() && s.CSize > d.room() && s.CSize <= d.maxSize
 }
 
@@ -76,7 +76,7 @@ func (p *PeerDevice) needsHeldRoom(s *wire.Sizes) bool {
 func (p *PeerDevice) releaseRoomForPeer(s *wire.Sizes) {
 	c := p.dev.c
 	c.out.Resize = append(c.out.Resize, Resize{Vol: int(p.dev.vol), Size: s.CSize, HasGrown: true})
-	p.conn.endForMisfit(misfit{objection: objection{state.CauseAnew, "The peer needs room that our disk has not offered yet"}, mayGrow: true})
+	p.conn.endForSizeMismatch(sizeMismatch{objection: objection{state.CauseReconnect, "The peer needs room that our disk has not offered yet"}, mayGrow: true})
 }
 
 // askedOfShell returns the request to measure our disk for another node's resize, which has the flags dds.

@@ -29,15 +29,15 @@ func (c *Core) agree(n *Connection, p *PeerDevice, w twopc.Request, then func(st
 // askPeer sends a request, or queues it if another one is outstanding on the connection.
 func (c *Core) askPeer(n *Connection, p *PeerDevice, w twopc.Request, then func(state.RV)) {
 	a := agreement{n, p, w, then, n.role}
-	if n.wish != nil {
-		c.wishes = append(c.wishes, a)
+	if n.pendingChange != nil {
+		c.queuedChanges = append(c.queuedChanges, a)
 		return
 	}
 	a.send()
 }
 
 func (a agreement) send() {
-	a.n.wish = &a
+	a.n.pendingChange = &a
 	if a.n.usesTransactions() {
 		a.ask9()
 		return
@@ -46,17 +46,19 @@ func (a agreement) send() {
 }
 
 // asksRole reports whether we wait for the peer to agree to our promotion.
-func (n *Connection) asksRole() bool { return n.wish != nil && n.wish.w.Want == twopc.WantPrimary }
+func (n *Connection) asksRole() bool {
+	return n.pendingChange != nil && n.pendingChange.w.Want == twopc.WantPrimary
+}
 
 // asks reports whether the volume has an unanswered request of one of these kinds.
 func (p *PeerDevice) asks(kinds ...twopc.Want) bool {
-	a := p.conn.wish
+	a := p.conn.pendingChange
 	return a != nil && a.p == p && slices.Contains(kinds, a.w.Want)
 }
 
 // answered ends the outstanding request with the peer's answer, and sends the next one.
 func (n *Connection) answered(rv state.RV) {
-	a := n.wish
+	a := n.pendingChange
 	if a == nil {
 		return
 	}
@@ -64,9 +66,9 @@ func (n *Connection) answered(rv state.RV) {
 		a.send() // The peer's own request went first. We have answered it by now, so we ask again.
 		return
 	}
-	n.wish = nil
+	n.pendingChange = nil
 	a.then(rv)
-	n.nextWish()
+	n.sendNextChange()
 }
 
 // obsoleteReason returns the reason why a queued request must no longer be sent, or SS_SUCCESS if it may be. Either
@@ -86,7 +88,7 @@ func (a *agreement) obsoleteReason() state.RV {
 func (a *agreement) mayBegin() state.RV {
 	switch a.w.Want {
 	case twopc.WantFullSyncSource, twopc.WantFullSyncTarget:
-		if a.w.ByBitmap && a.p.isRemedyObsolete() {
+		if a.w.ByBitmap && a.p.isSuspectResyncObsolete() {
 			return state.SSInTransientState
 		}
 		return a.p.mayFullSync(a.w.Want == twopc.WantFullSyncSource)
@@ -96,15 +98,15 @@ func (a *agreement) mayBegin() state.RV {
 	return state.SSSuccess
 }
 
-// nextWish sends the connection's next queued request, if there is one.
-func (n *Connection) nextWish() {
+// sendNextChange sends the connection's next queued request, if there is one.
+func (n *Connection) sendNextChange() {
 	c := n.c
-	for i, a := range c.wishes {
-		if a.n == n && n.wish == nil {
-			c.wishes = append(c.wishes[:i], c.wishes[i+1:]...)
+	for i, a := range c.queuedChanges {
+		if a.n == n && n.pendingChange == nil {
+			c.queuedChanges = append(c.queuedChanges[:i], c.queuedChanges[i+1:]...)
 			if rv := a.obsoleteReason(); rv != state.SSSuccess {
 				a.then(rv)
-				n.nextWish()
+				n.sendNextChange()
 				return
 			}
 			a.send()
@@ -183,7 +185,7 @@ func (c *Core) peerDisconnects(n *Connection, w twopc.Request) state.RV {
 		return rv
 	}
 	n.session.AgreeToEnd()
-	n.link.peerPledged = w.OutdatesSelf
+	n.link.peerPersistsOutdated = w.OutdatesSelf
 	c.request("peer disconnects", func(s *resource.State) {
 		n.eachPeerDevice(func(p *PeerDevice) {
 			if w.OutdatesSelf && (p.disk > state.Inconsistent || p.disk == state.Inconsistent && !c.isCluster()) {

@@ -66,17 +66,17 @@ func (c *Core) state(s *resource.State) {
 		if n != nil {
 			s.Conns[i] = resource.Connection{State: n.state, Role: n.role, Fencing: n.frozen, Known: true,
 				Fences: n.net.Fencing != FPDontCare, Stonith: n.net.Fencing == FPStonith,
-				TwoPrimaries: n.net.TwoPrimaries, Verifies: n.net.VerifyAlg != "" && !n.verifyAlgDiffers(), Refused: n.refused, Parting: n.session.IsEndAgreed()}
+				TwoPrimaries: n.net.TwoPrimaries, Verifies: n.net.VerifyAlg != "" && !n.verifyAlgDiffers(), Refused: n.refused, IsDisconnectAgreed: n.session.IsEndAgreed()}
 		}
 	}
 	for _, d := range c.vols {
 		v := resource.Volume{Disk: d.disk, Alone: d.negotiated, PeerAlone: d.negPeer, Leaving: d.leaving, Removing: d.removing, LeftOver: d.isLeftOver()}
-		if d.lineage.Exposed() != d.lineage.Current() {
+		if d.gens.Exposed() != d.gens.Current() {
 			v.Alone = state.Failed // Without a peer, the meta data decide only if they have the exposed generation.
 		}
 		for i, p := range d.peerDevices() {
 			if p != nil {
-				_, heard := d.lineage.Heard(int(p.conn.peer))
+				_, heard := d.gens.Heard(int(p.conn.peer))
 				v.Peers[i] = resource.PeerDevice{Repl: p.repl, Disk: p.disk, Pause: p.pause, Known: true, Dirty: p.weight() > 0,
 					Leaving: p.leaving, Heard: heard, OwesSizes: p.owesSizes, Resizes: p.asked.is}
 			}
@@ -232,7 +232,7 @@ func (p *PeerDevice) object() history.Object {
 	case p.outdatedFarAway():
 		disk = state.Outdated
 	}
-	stable := p.established() && (p.conn.role == state.Primary || c.role != state.Primary && (!c.isCluster() || p.peerStanding().Writers == 0))
+	stable := p.established() && (p.conn.role == state.Primary || c.role != state.Primary && (!c.isCluster() || p.peerReport().Writers == 0))
 	o := history.Object{Vol: int32(p.dev.vol), Peer: int8(p.conn.peer)}
 	o.Is[history.Repl], o.Is[history.Disk], o.Is[history.Pause] = uint8(repl), uint8(disk), uint8(p.pause)
 	o.Is[history.Client], o.Is[history.Stable] = bit(p.client()), bit(stable)

@@ -143,7 +143,7 @@ func (p *PeerDevice) refuseUnexpectedDisk(disk state.Disk) bool {
 	if p.slot >= 0 || !p.dev.attached() || disk < state.Negotiating {
 		return false
 	}
-	if d := p.dev; d.c.isCluster() && p.conn.sendsStandings() && d.store.Version() == md.V09 {
+	if d := p.dev; d.c.isCluster() && p.conn.sendsReports() && d.store.Version() == md.V09 {
 		if d.allotSlot(p, true); p.slot >= 0 {
 			d.countAbsent()
 			d.store.Sync(nil)
@@ -162,7 +162,7 @@ func (p *PeerDevice) peerDiskOf(raw uint8) (state.Disk, error) {
 		return 0, fmt.Errorf("disk state %d", raw)
 	}
 	if disk == state.Negotiating {
-		said, _ := p.dev.lineage.Heard(int(p.conn.peer))
+		said, _ := p.dev.gens.Heard(int(p.conn.peer))
 		disk = uuid.NegotiatingDisk(said.Flags)
 	}
 	return disk, nil
@@ -191,7 +191,7 @@ func (p *PeerDevice) endOfResync(w wire.StateWord, real state.Disk, conn state.R
 // decideOnHandshake reports whether generations have to be compared now. That uses up considerResync.
 func (p *PeerDevice) decideOnHandshake(w wire.StateWord, real state.Disk, conn state.Repl) bool {
 	d := p.dev
-	if _, known := d.lineage.Heard(int(p.conn.peer)); !known || real < state.Negotiating || d.disk < state.Negotiating {
+	if _, known := d.gens.Heard(int(p.conn.peer)); !known || real < state.Negotiating || d.disk < state.Negotiating {
 		return false
 	}
 	raw, _ := state.DiskFrom84(w.Disk())
@@ -219,7 +219,7 @@ func (p *PeerDevice) adopt(w wire.StateWord, role state.Role, real state.Disk, n
 		return
 	}
 	missed := next == state.Established && p.weight() > 0 // We were Ahead.
-	if wasReport && d.lineage.IsDue() && (real == state.Consistent || p.mayHaveLostWrites || missed) {
+	if wasReport && d.gens.IsDue() && (real == state.Consistent || p.mayHaveLostWrites || missed) {
 		c.abortResend(n)
 		return
 	}
@@ -276,7 +276,7 @@ func (c *Core) abortResend(n *Connection) {
 		return true
 	})
 	for _, d := range c.vols {
-		if d.lineage.TakeDue() && d.peerHasOurs() {
+		if d.gens.TakeDue() && d.peerHasOurs() {
 			d.newCurrentUUID(nil)
 		}
 	}

@@ -17,16 +17,16 @@ import (
 
 // transactions returns our twopc.Node, after updating its neighbours and its timeout.
 func (c *Core) transactions() *twopc.Node {
-	t := &c.nine.twoPC
-	t.Self, t.Near, t.Timeout = int(c.cfg.NodeID), c.connectedNodes(), int64(c.cfg.Options.TwoPCTimeout)*1e8
+	t := &c.drbd9.twoPC
+	t.Self, t.Neighbours, t.Timeout = int(c.cfg.NodeID), c.connectedNodes(), int64(c.cfg.Options.TwoPCTimeout)*1e8
 	return t
 }
 
 // ask9 begins a transaction for the requested change as soon as no other transaction is running.
 func (a *agreement) ask9() {
 	c, n := a.n.c, a.n
-	c.when(func() bool { return n.wish != a || c.nine.free() }, func() {
-		if n.wish != a || !n.usable() {
+	c.when(func() bool { return n.pendingChange != a || c.drbd9.free() }, func() {
+		if n.pendingChange != a || !n.usable() {
 			return // The connection was lost, which has ended the request.
 		}
 		if a.w.OutdatesSelf && a.peerRole == state.Primary && n.role == state.Secondary {
@@ -38,13 +38,13 @@ func (a *agreement) ask9() {
 			ch.Volume = a.p.dev.vol
 		}
 		vote := twopc.Yes
-		pledges := a.w.OutdatesSelf && c.isCluster()
-		if a.w.Want == twopc.WantSecondary || pledges {
+		outdatesFirst := a.w.OutdatesSelf && c.isCluster()
+		if a.w.Want == twopc.WantSecondary || outdatesFirst {
 			vote = twopc.Later
 		}
 		c.beginTransaction(a, nil, ch, vote)
-		if pledges {
-			n.pledgeOutdated(c.nine.twoPC.Tally().ID)
+		if outdatesFirst {
+			n.persistOutdated(c.drbd9.twoPC.Votes().ID)
 		}
 	})
 }
@@ -52,7 +52,7 @@ func (a *agreement) ask9() {
 // beginTransaction begins a transaction with our own vote. a is the request that it serves, and meets is the connection
 // that it makes. One of the two is nil.
 func (c *Core) beginTransaction(a *agreement, meets *Connection, ch twopc.Change, vote twopc.Kind) {
-	c.nine.ownRequest, c.nine.connecting = a, meets
+	c.drbd9.ownRequest, c.drbd9.connecting = a, meets
 	own := twopc.Vote{Kind: vote}
 	primary := c.inUse() || c.electing > 0 // This is our role after the change.
 	if a != nil && (a.w.Want == twopc.WantPrimary || a.w.Want == twopc.WantSecondary) {
@@ -73,7 +73,7 @@ func (c *Core) leaveTransactions(conn ConnIndex) {
 		return
 	}
 	n.link = link9{met: n.link.met}
-	n.eachPeerDevice(func(p *PeerDevice) { p.talk = nil })
+	n.eachPeerDevice(func(p *PeerDevice) { p.exchanged = nil })
 	c.transactions().Lost(c.now, int(n.peer))
 	c.voteOnOwnDemotion()
 	c.mayProceed = true
@@ -92,7 +92,7 @@ func (c *Core) weakNodesWith(node int) nodes.Set {
 // the transaction is committed, refused or tried again.
 func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 	n := c.connOf(uint8(ch.Target))
-	switch a := c.nine.ownRequest; {
+	switch a := c.drbd9.ownRequest; {
 	case a != nil && !a.mayBegin().OK():
 		return twopc.No // The peer would begin a resync or a verify that we cannot join any more.
 	case ch.Link != twopc.Connects && n != nil && n.isJoining():
@@ -129,7 +129,7 @@ func (n *Connection) certainPrimaries() (all nodes.Set) {
 		all = n.c.self()
 	}
 	n.eachPeerDevice(func(p *PeerDevice) {
-		all |= p.dev.place.writers | p.peerStanding().Writers
+		all |= p.dev.cluster.writers | p.peerReport().Writers
 		if state.Role(p.exchange().connectState.Role()) == state.Primary {
 			all |= n.node()
 		}
@@ -161,7 +161,7 @@ func (c *Core) allowsPrimaries(ch *twopc.Change, v twopc.Vote) bool {
 
 // runTransactionOutput sends the messages and applies the results that package twopc has queued.
 func (c *Core) runTransactionOutput() {
-	t := &c.nine.twoPC
+	t := &c.drbd9.twoPC
 	for len(t.Out) > 0 {
 		c.mayProceed = true // A request may be waiting to begin the next transaction.
 		o := t.Out[0]
@@ -192,7 +192,7 @@ func (c *Core) repeatVote(to int, m twopc.Message) {
 	if n := c.connOf(uint8(to)); m.Kind != twopc.Yes || to == m.Initiator || n == nil || !n.overlooksEarlyVotes() {
 		return
 	}
-	over := func() bool { return c.nine.twoPC.Tally().ID != m.ID }
+	over := func() bool { return c.drbd9.twoPC.Votes().ID != m.ID }
 	c.whenOrAt(c.now+1e9, over, func() {
 		if !over() {
 			c.sendTransactionMessage(to, &m)
@@ -214,7 +214,7 @@ func (c *Core) sendTransactionMessage(to int, m *twopc.Message) {
 	if c.isCluster() {
 		n.checkAlive() // All nodes wait for this peer's vote, so we must find out soon if it is dead.
 	}
-	if n == c.nine.connecting {
+	if n == c.drbd9.connecting {
 		n.introduce9()
 	}
 }
@@ -240,7 +240,7 @@ func (c *Core) onTwoPC(n *Connection, _ *PeerDevice, ev *Event) error {
 		}
 	}
 	if m.Kind == twopc.Abort && m.Initiator == int(n.peer) {
-		n.releasePledge(m.ID)
+		n.abortPrepared(m.ID)
 	}
 	t := c.transactions()
 	t.Try = c.tryChange
@@ -252,15 +252,15 @@ func (c *Core) onTwoPC(n *Connection, _ *PeerDevice, ev *Event) error {
 
 // ownTransactionEnded handles the commit or abort of our own transaction.
 func (c *Core) ownTransactionEnded(o *twopc.Out) {
-	a, meets := c.nine.ownRequest, c.nine.connecting
-	c.nine.ownRequest, c.nine.connecting = nil, nil
+	a, meets := c.drbd9.ownRequest, c.drbd9.connecting
+	c.drbd9.ownRequest, c.drbd9.connecting = nil, nil
 	if o.Kind == twopc.Commit {
-		c.nine.tries = 0
+		c.drbd9.tries = 0
 	} else if a != nil {
-		a.n.releasePledge(o.ID)
+		a.n.abortPrepared(o.ID)
 	}
 	switch {
-	case meets != nil && !meets.usable(), a != nil && a.n.wish != a:
+	case meets != nil && !meets.usable(), a != nil && a.n.pendingChange != a:
 		// The connection or the request has gone in the meantime.
 	case o.Kind == twopc.Commit && meets != nil:
 		meets.joined()
@@ -268,7 +268,7 @@ func (c *Core) ownTransactionEnded(o *twopc.Out) {
 		if a.p != nil {
 			a.p.expectFullSync9(a.w.Want == twopc.WantFullSyncTarget)
 		}
-		left := a.w.Want == twopc.WantDisconnect && a.n.partInOrder()
+		left := a.w.Want == twopc.WantDisconnect && a.n.noteOrderlyDisconnect()
 		a.n.answered(state.SSSuccess)
 		a.n.leftPrimary(left)
 	case o.Why == twopc.Retry:
@@ -283,13 +283,13 @@ func (c *Core) ownTransactionEnded(o *twopc.Out) {
 // retryTransactionLater retries a transaction that collided with another one, after a random delay that grows with each
 // try.
 func (c *Core) retryTransactionLater(a *agreement, meets *Connection) {
-	c.nine.tries = min(c.nine.tries+1, 5)
-	wait := int64(c.random()%(1e8*uint64(max(c.cfg.Options.TwoPCRetry, 1)))) << c.nine.tries
+	c.drbd9.tries = min(c.drbd9.tries+1, 5)
+	wait := int64(c.random()%(1e8*uint64(max(c.cfg.Options.TwoPCRetry, 1)))) << c.drbd9.tries
 	c.whenOrAt(c.now+wait, func() bool { return false }, func() {
 		switch {
 		case meets != nil:
 			meets.beginConnectTransaction()
-		case a.n.wish == a:
+		case a.n.pendingChange == a:
 			a.ask9()
 		}
 	})
@@ -297,17 +297,17 @@ func (c *Core) retryTransactionLater(a *agreement, meets *Connection) {
 
 // transactionTimer aborts a transaction that has taken too long. It returns the time of the next deadline, or 0.
 func (c *Core) transactionTimer() int64 {
-	t := &c.nine.twoPC
+	t := &c.drbd9.twoPC
 	if at := t.Next(); at != 0 && c.now >= at {
-		initiator := c.connOf(uint8(t.Tally().Initiator))
-		isOurs := t.Tally().Initiator == t.Self
+		initiator := c.connOf(uint8(t.Votes().Initiator))
+		isOurs := t.Votes().Initiator == t.Self
 		if c.transactions().Tick(c.now) {
 			if !isOurs && c.isCluster() {
 				c.cluster.losses++ // We may have missed a commit. Asking who is Primary also completes a resize.
 				c.markRulesDue()
 			}
 			if initiator != nil && initiator.usable() && !c.isCluster() { // The peer may still make the change without us.
-				initiator.fail(state.Timeout, state.CauseAnew, "the peer did not tell how its change has ended: connecting anew")
+				initiator.fail(state.Timeout, state.CauseReconnect, "the peer did not tell how its change has ended: connecting anew")
 			}
 			c.out.Trace = append(c.out.Trace, Transition{Kind: StTimedOut, Vol: -1, Conn: -1, Why: "twopc-timeout"})
 		}
@@ -369,7 +369,7 @@ func (c *Core) agreeOnDemotion9(then func()) {
 // voteOnOwnDemotion casts our own vote on our demotion once all other nodes have voted. The vote is no if requests
 // have arrived in the meantime.
 func (c *Core) voteOnOwnDemotion() {
-	if a := c.nine.ownRequest; a == nil || a.w.Want != twopc.WantSecondary || !c.nine.twoPC.LeftToUs() {
+	if a := c.drbd9.ownRequest; a == nil || a.w.Want != twopc.WantSecondary || !c.drbd9.twoPC.LeftToUs() {
 		return
 	}
 	vote := twopc.Yes

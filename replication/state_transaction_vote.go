@@ -50,7 +50,7 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 		v.Kind = twopc.Later
 		return v
 	}
-	if w.Want == twopc.WantDisconnect && n.putOffParting() {
+	if w.Want == twopc.WantDisconnect && n.deferDisconnect() {
 		v.Kind = twopc.Retry
 		return v
 	}
@@ -66,12 +66,12 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 	}
 	if v.Kind == twopc.Yes && w.OutdatesPeer && c.isCluster() {
 		v.Kind = twopc.Later
-		n.pledgeOutdated(m.ID)
+		n.persistOutdated(m.ID)
 	} else if v.Kind == twopc.Yes && w.Want == twopc.WantDisconnect && n.dropsVoters(w) {
 		v.Kind = twopc.Later
 		id := m.ID
 		n.prepareLeave(w, func() {
-			if c.nine.twoPC.Tally().ID == id {
+			if c.drbd9.twoPC.Votes().ID == id {
 				c.transactions().Decide(twopc.Yes)
 				c.mayProceed = true
 			}
@@ -177,7 +177,7 @@ func (c *Core) applyCommittedChange(m *twopc.Message) {
 // peerLeftInOrder ends a connection that the peer leaves in order. The peer closes the streams, and we ignore whatever
 // arrives until then.
 func (n *Connection) peerLeftInOrder() {
-	primary := n.partInOrder()
+	primary := n.noteOrderlyDisconnect()
 	n.session.End()
 	n.c.request("peer disconnects", func(s *resource.State) { n.of(s).Move(state.TearDown) })
 	n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnStop, n.idx, "the peer disconnects"})
@@ -192,10 +192,10 @@ func (n *Connection) leftPrimary(left bool) {
 	if !left || c.role == state.Primary {
 		return
 	}
-	if c.isCluster() && c.countsVotes() && !n.storesPledges() {
+	if c.isCluster() && c.countsVotes() && !n.persistsOutdated() {
 		for _, d := range c.vols {
-			d.place.excusedBy |= n.node() // A kernel excludes us without waiting for us to persist Outdated; see cluster.Departure.
-			d.askForStandings()
+			d.cluster.excludedBy |= n.node() // A kernel excludes us without waiting for us to persist Outdated; see cluster.Departure.
+			d.askForReports()
 		}
 	}
 	c.request("left a Primary", func(s *resource.State) {

@@ -4,15 +4,15 @@ import (
 	"github.com/urbd/urbd/internal/release"
 	"slices"
 
+	"github.com/urbd/urbd/replication/compare"
+	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/history"
-	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/transfer"
-	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -66,26 +66,26 @@ type DeviceStatus struct {
 	ExposedUUID uint64
 	Flags       uint32 // MDF_*
 	History     [2]uint64
-	Limits      QueueLimits // The limits of the block device, from our disk and the peers'.
-	MetaLayout  md.Layout   // Where the meta data are. It is valid only while a disk is attached.
-	Unreadable  []look.Span // The ranges that the disk has failed to read, and has not read since.
-	BadPlaces   int         // How many separate ranges the disk has failed to read within a day.
-	Rotten      []look.Span // The ranges of Unreadable that the disk does read, but that fail a stored checksum.
+	Limits      QueueLimits    // The limits of the block device, from our disk and the peers'.
+	MetaLayout  md.Layout      // Where the meta data are. It is valid only while a disk is attached.
+	Unreadable  []compare.Span // The ranges that the disk has failed to read, and has not read since.
+	BadRanges   int            // How many separate ranges the disk has failed to read within a day.
+	Corrupt     []compare.Span // The ranges of Unreadable that the disk does read, but that fail a stored checksum.
 }
 
 // ConnStatus is a connection in a Status.
 type ConnStatus struct {
-	Index        ConnIndex
-	Peer         uint8
-	State        state.Conn
-	Role         state.Role
-	Version      uint32
-	Release      release.Level // The level of the peer's release, or 0 if the peer is DRBD.
-	AnswersLooks bool          // The peer takes part in scrubs and repairs.
-	Congested    bool
-	APInFlight   uint64 // sectors
-	RSInFlight   uint64
-	Devices      []PeerDeviceStatus
+	Index              ConnIndex
+	Peer               uint8
+	State              state.Conn
+	Role               state.Role
+	Version            uint32
+	Release            release.Level // The level of the peer's release, or 0 if the peer is DRBD.
+	AnswersComparisons bool          // The peer takes part in scrubs and repairs.
+	Congested          bool
+	APInFlight         uint64 // sectors
+	RSInFlight         uint64
+	Devices            []PeerDeviceStatus
 
 	MetAsPrimary bool // The peer was Primary in its last handshake, which has not led to a connection.
 }
@@ -128,7 +128,7 @@ type PeerDeviceStatus struct {
 	// some.
 	Found, OnlyFound uint64
 	FoundIsExposed   bool
-	FirstFound       look.Span // The first run of Found.
+	FirstFound       compare.Span // The first run of Found.
 
 	// StillCounts says that a Primary shows the absent disk as Outdated, but has not excluded it from quorum.
 	StillCounts bool
@@ -251,9 +251,9 @@ func (s *PeerDeviceStatus) show(o history.Object) {
 func (d *Device) status() DeviceStatus {
 	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written, Used: d.used,
 		ALWrites: d.store.Counts().Transactions, BMWrites: d.store.Counts().BitmapPages, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
-		CurrentUUID: d.lineage.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.record.verdict.replaced, ExposedUUID: d.lineage.Shown(), Flags: uint32(d.store.Flags()),
-		History: d.lineage.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout(),
-		Unreadable: d.bad.Open(), BadPlaces: d.bad.Count(d.c.now), Rotten: d.bad.Rotten()}
+		CurrentUUID: d.gens.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.record.verdict.replaced, ExposedUUID: d.gens.Shown(), Flags: uint32(d.store.Flags()),
+		History: d.gens.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout(),
+		Unreadable: d.bad.Open(), BadRanges: d.bad.Count(d.c.now), Corrupt: d.bad.Corrupt()}
 	s.show(d.object())
 	return s
 }
@@ -267,7 +267,7 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 		return 0, Shown{}, false
 	}
 	d := c.vols[i]
-	is = Shown{UUID: d.lineage.Shown(), Strayed: d.lineage.LacksWrites(), Unstable: uint32(d.unstableDisks()), WritesLost: d.unstable.lost}
+	is = Shown{UUID: d.gens.Shown(), DiskLacksWrites: d.gens.LacksWrites(), Unstable: uint32(d.unstableDisks()), WritesLost: d.unstable.lost}
 	if (d.record.added || d.record.unserved) && d.recorded() {
 		is.Added = d.record.added
 		if d.record.unserved {
@@ -275,7 +275,7 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 		}
 	}
 	if !c.isCluster() {
-		is.Unseen, is.WroteAlone = d.lineage.Unseen(), d.lineage.HasWrittenAloneIn(is.UUID)
+		is.Unseen, is.WroteAlone = d.gens.Unseen(), d.gens.HasWrittenAloneIn(is.UUID)
 	}
 	return d.vol, is, true
 }
@@ -284,7 +284,7 @@ func (n *Connection) status() ConnStatus {
 	s := ConnStatus{Index: n.idx, Peer: n.peer, MetAsPrimary: n.metAsPrimary}
 	s.show(n.object())
 	if n.usable() {
-		s.Version, s.Release, s.AnswersLooks = n.version, n.release, n.answersLooks()
+		s.Version, s.Release, s.AnswersComparisons = n.version, n.release, n.answersComparisons()
 	}
 	n.eachPeerDevice(func(p *PeerDevice) {
 		s.Devices = append(s.Devices, p.status())
@@ -299,12 +299,12 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 		Pending: uint64(p.pending), Finished: p.finished, Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8}
 	s.show(p.object())
 	p.findingsStatus(&s)
-	if p.established() && p.conn.role == state.Primary && p.conn.sendsStandings() {
+	if p.established() && p.conn.role == state.Primary && p.conn.sendsReports() {
 		need := p.exchange().heard.Need
-		s.SparesUs, s.NeedsUs = need == standing.Spared, need == standing.Needed
+		s.SparesUs, s.NeedsUs = need == peerreport.Spared, need == peerreport.Needed
 	}
 	if c := p.dev.c; c.role == state.Primary && c.countsVotes() {
-		s.StillCounts = s.Disk == state.Outdated && !p.established() && !p.excused
+		s.StillCounts = s.Disk == state.Outdated && !p.established() && !p.excluded
 	}
 	if p.dev.store.IsOpen() {
 		s.Flags = uint32(p.dev.store.Peer(int(p.conn.peer)).Flags)
@@ -331,7 +331,7 @@ func (p *PeerDevice) findingsStatus(s *PeerDeviceStatus) {
 	if all > 0 {
 		s.FoundIsExposed = p.hasExposedFindings()
 		for first, end := range p.dev.store.Findings().Found(int(p.conn.peer)) {
-			s.FirstFound = look.Span{From: first.Sector(), End: end.Sector()}
+			s.FirstFound = compare.Span{From: first.Sector(), End: end.Sector()}
 			break
 		}
 	}
@@ -361,23 +361,23 @@ func (s *PeerDeviceStatus) showProgress(r transfer.Progress, left uint64) {
 
 // VolumeFacts are what explains the state of a volume, beyond its Status.
 type VolumeFacts struct {
-	Vol         int
-	WantsSums   bool        // No administrator has declined checksums for the disk.
-	Room        unit.Sector // How large the volume could be on our disk; 0 without a disk.
-	Slots       int         // The bitmap slots of the meta data, one for each peer with a disk.
-	FreeSlots   int
-	Votes       Votes
-	Replaced    bool // This node is Primary, but the record names another node.
-	MayBeBehind bool // Another node may have completed writes that are not on their way to our disk.
-	Former      FormerPeers
-	Peers       []PeerFacts
+	Vol            int
+	WantsChecksums bool        // No administrator has declined checksums for the disk.
+	Room           unit.Sector // How large the volume could be on our disk; 0 without a disk.
+	Slots          int         // The bitmap slots of the meta data, one for each peer with a disk.
+	FreeSlots      int
+	Votes          Votes
+	Replaced       bool // This node is Primary, but the record names another node.
+	MayBeBehind    bool // Another node may have completed writes that are not on their way to our disk.
+	Former         FormerPeers
+	Peers          []PeerFacts
 
 	WritesLost   bool // Answered writes may have been lost with a volatile cache, so flushes fail.
 	VoteUnstored bool // This node is a voter, and does not count because it fails to store its vote.
 	VoteLost     bool // This node is a voter, and does not count because it has lost its vote.
 
-	// AbsentDisksAreExcused says that each other disk is connected, has left as Outdated, or was declared gone by force.
-	AbsentDisksAreExcused bool
+	// AbsentDisksAreExcluded says that each other disk is connected, has left as Outdated, or was declared gone by force.
+	AbsentDisksAreExcluded bool
 
 	// ConfirmedAt is when this Primary asked for its last lease, or 0. No other node is promoted within 0.9 seconds of it.
 	ConfirmedAt int64
@@ -426,7 +426,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 		}
 		if d.store.IsOpen() {
 			f.Room, f.Slots = d.maxSize, d.store.Slots()
-			f.WantsSums = d.store.Seal() != md.SealDeclined
+			f.WantsChecksums = d.store.ChecksumEpoch() != md.ChecksumsDeclined
 			f.History, f.Ancestors, f.UnzeroedEnd = d.store.Table().History, d.ancestors(), d.unzeroedEnd()
 			for slot := range f.Slots {
 				if !d.store.IsSlotTaken(slot) {
@@ -438,7 +438,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 			f.Votes = d.countVotes()
 		}
 		f.MayBeBehind = f.Replaced || d.mayBeBehind()
-		f.AbsentDisksAreExcused = d.absentDisksAreExcused()
+		f.AbsentDisksAreExcluded = d.absentDisksAreExcluded()
 		for _, p := range d.peerDevices() {
 			if p != nil {
 				f.Peers = append(f.Peers, p.facts(now))
@@ -459,9 +459,9 @@ func (c *Core) Voters() (set uint32) {
 	return set
 }
 
-func (d *Device) absentDisksAreExcused() bool {
-	mayGoOn := func(p *PeerDevice) bool { return p != nil && !p.client() && !p.established() && !p.excused }
-	return !slices.ContainsFunc(d.peerDevices(), mayGoOn) && !slices.ContainsFunc(d.unconfigured(), func(node int) bool { return !d.store.Excuses(node) })
+func (d *Device) absentDisksAreExcluded() bool {
+	mayGoOn := func(p *PeerDevice) bool { return p != nil && !p.client() && !p.established() && !p.excluded }
+	return !slices.ContainsFunc(d.peerDevices(), mayGoOn) && !slices.ContainsFunc(d.unconfigured(), func(node int) bool { return !d.store.IsMarkedOutdated(node) })
 }
 
 // mayBeBehind reports whether another node may have completed writes that our disk lacks. It uses the conditions that
@@ -488,7 +488,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 		return f
 	}
 	f.Room, f.InState = p.peerSize, now-p.since
-	f.WantsRecord = n.keepsRecords() && p.exchange().reports.received != 0 && d.record.rules.IsWantedBy(int(n.peer))
+	f.WantsRecord = n.keepsRecords() && p.exchange().voteReports.received != 0 && d.record.rules.IsWantedBy(int(n.peer))
 	f.Decisive = d.c.countsVotes() && d.quorate && (!d.quorateAmong(^n.node()) || d.recorded() && !d.record.rules.HasMajority(d.memberSet()&^n.node()))
 	f.VoteUnstored = d.unstoredVotes()&n.node() != 0
 	f.VoteLost = d.lostVotes()&n.node() != 0
@@ -497,7 +497,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 		f.Silent = now - n.session.WaitingSince()
 	}
 	if p.owesAnswer() {
-		f.Silent = max(f.Silent, now-d.place.askedAt)
+		f.Silent = max(f.Silent, now-d.cluster.askedAt)
 	}
 	return f
 }
@@ -509,10 +509,10 @@ func (p *PeerDevice) owesAnswer() bool {
 	if d.memberSet()&p.conn.node() == 0 {
 		return false
 	}
-	if d.lineage.Stage() <= lineage.Wanted { // No generation is being begun.
-		return d.place.awaitsFollowers && p.silent()
+	if d.gens.Stage() <= generation.Wanted { // No generation is being begun.
+		return d.cluster.awaitsFollowers && p.silent()
 	}
-	return p.silent() || p.lags() || d.lineage.Stage() == lineage.Informing && p.isNoInformantYet() || d.record.rules.Awaited()&p.conn.node() != 0
+	return p.silent() || p.lags() || d.gens.Stage() == generation.Informing && p.isNoCurrentVoterYet() || d.record.rules.Awaited()&p.conn.node() != 0
 }
 
 func (d *Device) countVotes() Votes {

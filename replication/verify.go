@@ -116,7 +116,7 @@ func (p *PeerDevice) verifyTimer() int64 {
 const idOfVerify = wire.IDSyncer - 1
 
 func (n *Connection) verifyID() uint64 {
-	if isCRC(n.net.VerifyAlg) && n.toleratesStandIn() {
+	if isCRC(n.net.VerifyAlg) && n.toleratesStrongAlg() {
 		return idOfStrongVerify
 	}
 	if n.echoesVerifyIDs() {
@@ -137,7 +137,7 @@ func (p *PeerDevice) askForDigests() {
 		block := o.Ask(p.dev.size, min(room, p.longestRange()))
 		room -= min(room, block.End-block.From)
 		r := c.takePeerReq(p, prOVRequest)
-		r.life, r.op, r.sector, r.bytes, r.id = &o.Life, OpRead, block.From, uint32((block.End - block.From).Bytes()), p.conn.verifyID()
+		r.lifetime, r.op, r.sector, r.bytes, r.id = &o.Lifetime, OpRead, block.From, uint32((block.End - block.From).Bytes()), p.conn.verifyID()
 		r.askedAt = c.now
 		r.take(interval.Verify)
 		p.traffic.Ask(r.sectors())
@@ -171,7 +171,7 @@ func (c *Core) onOVRequest(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	r := c.takePeerReq(p, prOVRead)
-	r.life, r.op, r.sector, r.bytes, r.id = &p.ov.Life, OpRead, k.Sector, k.Size, k.BlockID
+	r.lifetime, r.op, r.sector, r.bytes, r.id = &p.ov.Lifetime, OpRead, k.Sector, k.Size, k.BlockID
 	p.ov.PeerAsked(r.span(), d.bits(), c.now)
 	if isCRC(n.net.VerifyAlg) && k.BlockID != idOfStrongVerify {
 		r.proof = byCRC
@@ -183,8 +183,8 @@ func (c *Core) onOVRequest(n *Connection, p *PeerDevice, ev *Event) error {
 
 // verifyRead sends the digest of our block. Mirrors w_e_end_ov_req.
 func (c *Core) verifyRead(r *peerReq, sum []byte) {
-	if c.isCluster() && !r.orphan && r.p.conn.usable() && r.p.dev.place.writers != 0 {
-		r.p.tell(true) // The peer needs the position of our stamp; see mayDiffer.
+	if c.isCluster() && !r.orphan && r.p.conn.usable() && r.p.dev.cluster.writers != 0 {
+		r.p.sendChanges(true) // The peer needs the position of our stamp; see mayDiffer.
 	}
 	p := r.p
 	if !r.orphan {
@@ -206,7 +206,7 @@ func (c *Core) verifyRead(r *peerReq, sum []byte) {
 	c.preqs.keep(r, sum)
 	r.kind = prOVResult
 	k := &p.sendOn(wire.Data, wire.POVReply).Packet
-	k.Sector, k.Size, k.BlockID, k.Digest = r.sector, r.bytes, r.id, c.preqs.sums[r.idx].bytes()
+	k.Sector, k.Size, k.BlockID, k.Digest = r.sector, r.bytes, r.id, c.preqs.digests[r.idx].bytes()
 	if p.conn.verifiesRanges() && !p.dev.idle() {
 		k.BlockID = idOfUsedNode
 	}
@@ -335,7 +335,7 @@ func (p *PeerDevice) unverified(r *peerReq) {
 		p.verified(r)
 		return
 	}
-	p.ov.Doubt(r.span())
+	p.ov.Recheck(r.span())
 	p.dev.c.putPeerReq(r)
 }
 
@@ -392,10 +392,10 @@ func (p *PeerDevice) differs(r *peerReq) {
 // and DRBD 9 drops them.
 func (p *PeerDevice) mustClaimVerified(peerRole state.Role, peerDisk state.Disk) bool {
 	d := p.dev
-	said, _ := d.lineage.Heard(int(p.conn.peer))
+	said, _ := d.gens.Heard(int(p.conn.peer))
 	marked := said.DirtyBits > 0
 	if p.conn.comparesAllGenerations() {
-		marked = p.exchange().said != nil && p.bothMarked()
+		marked = p.exchange().peerUUIDs != nil && p.bothMarked()
 	}
 	return !p.established() && p.conn.resolve && !d.c.inUse() && peerRole == state.Secondary && p.weight() > 0 && marked &&
 		min(d.shownDisk(), peerDisk) >= state.Consistent && p.gen().Bitmap == 0 && said.Bitmap == 0
@@ -403,8 +403,8 @@ func (p *PeerDevice) mustClaimVerified(peerRole state.Role, peerDisk state.Disk)
 
 // bothMarked reports whether the peer has bits too, as it has after a verify. Two urbd nodes keep such bits.
 func (p *PeerDevice) bothMarked() bool {
-	heard, _ := p.dev.lineage.Heard(int(p.conn.peer))
-	return p.conn.tellsOfUncountedBits() && (heard.DirtyBits > 0 || p.exchange().said.Flags&uuid9.BitsUntold != 0)
+	heard, _ := p.dev.gens.Heard(int(p.conn.peer))
+	return p.conn.tellsOfUncountedBits() && (heard.DirtyBits > 0 || p.exchange().peerUUIDs.Flags&uuid9.BitsUnreported != 0)
 }
 
 // verifyProgress ends a verify that has all its results, after the round trip of a ping. VerifyT counts the

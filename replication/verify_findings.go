@@ -3,7 +3,7 @@ package replication
 import (
 	"errors"
 
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 
 	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/interval"
@@ -40,7 +40,7 @@ func (d *Device) peersWithAllWrites(from, end unit.Sector, verifier *PeerDevice)
 		if q == nil || q.slot < 0 || !q.isInSync() || !q.conn.keepsFindings() {
 			continue
 		}
-		mayBeOnItsWay := q.contested(from, end) || q != verifier && d.c.inUse() && q.conn.net.Protocol != ProtocolC
+		mayBeOnItsWay := q.hasPendingWrite(from, end) || q != verifier && d.c.inUse() && q.conn.net.Protocol != ProtocolC
 		isOwed := q.marks().Count(unit.BitOf(from), unit.BitsFor(end)) > 0
 		set |= q.conn.node().If(!mayBeOnItsWay && !isOwed)
 	}
@@ -74,7 +74,7 @@ func (d *Device) storeFindingsIf(changed bool) {
 
 // sendFindingToThirdNodes has the other disks keep a range out of resyncs too. Otherwise one of them could overwrite
 // one of the two versions after a crash, or be overwritten with one.
-func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
+func (p *PeerDevice) sendFindingToThirdNodes(from, end unit.Sector) {
 	if !p.conn.keepsFindings() {
 		return
 	}
@@ -90,7 +90,7 @@ func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
 
 // keepOnAllDisks has every disk keep a range in which a comparison has found a difference. foundFor names the disks
 // with which a node counts the range as found. A scrub names none, because it reports and repairs the range by itself.
-func (d *Device) keepOnAllDisks(s look.Span, foundFor func(node uint8) nodes.Set) {
+func (d *Device) keepOnAllDisks(s compare.Span, foundFor func(node uint8) nodes.Set) {
 	if d.store.IsOpen() {
 		d.store.Findings().Add(s.From, s.End, foundFor(d.c.cfg.NodeID), d.peersWithAllWrites(s.From, s.End, nil))
 		d.storeNewFindings()
@@ -213,8 +213,8 @@ func (c *Core) onRSKept(_ *Connection, p *PeerDevice, ev *Event) error {
 
 // This part has the ways in which an administrator chooses a direction.
 
-// choose has the next resync with the peer copy the findings, if it has this direction.
-func (p *PeerDevice) choose(asSource bool) {
+// chooseDirection has the next resync with the peer copy the findings, if it has this direction.
+func (p *PeerDevice) chooseDirection(asSource bool) {
 	p.dev.store.Findings().Choose(int(p.conn.peer), asSource, !p.isInSync())
 }
 
@@ -269,7 +269,7 @@ func (d *Device) chooseOurVersions(clearsBitmap bool) {
 func (d *Device) chooseOurVersionsForNextResync() {
 	for _, p := range d.peerDevices() {
 		if p != nil {
-			p.choose(true)
+			p.chooseDirection(true)
 		}
 	}
 }

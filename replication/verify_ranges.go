@@ -66,7 +66,7 @@ func (p *PeerDevice) verifyRoom() unit.Sector {
 func (p *PeerDevice) firstOpenVerified() unit.Sector {
 	first := p.dev.size
 	for _, r := range p.dev.c.preqs.reqs {
-		if r.used && r.p == p && r.life == &p.ov.Life {
+		if r.used && r.p == p && r.lifetime == &p.ov.Lifetime {
 			first = min(first, r.sector)
 		}
 	}

@@ -24,14 +24,14 @@ type ahead struct {
 // readAhead begins to fill a buffer if that pays, and reports whether it has. Nothing else may be receiving the data stream.
 func (l *Link) readAhead(r *reader) bool {
 	a := &l.ahead
-	if !r.peek || l.receiving.failure != 0 || r.order != nil || len(r.payload) > besideBytes {
+	if !r.peek || l.receiving.failure != 0 || r.order != nil || len(r.payload) > offloadBytes {
 		return false
 	}
 	if waiting, _ := unix.IoctlGetUint32(r.fd, unix.SIOCINQ); waiting < a.threshold || !l.receiving.takes(int(waiting)) { // An error shows in the RECV.
 		return false
 	}
 	a.isReading, a.isUsed = true, true
-	l.receiveBeside(a.buffers[0], 0, opAhead)
+	l.receiveOffloaded(a.buffers[0], 0, opAhead)
 	return true
 }
 

@@ -49,8 +49,8 @@ func (l *Link) fail(r Down, err error) {
 		l.ring.SQE().CancelFD(fd).SetToken(l.token(opAbort, 0))
 		l.inflight++
 	}
-	if l.notice(); l.quiet.busy {
-		l.hasten()
+	if l.checkChain(); l.keepalive.busy {
+		l.expedite()
 	}
 	if l.timer {
 		l.ring.SQE().TimeoutRemove(l.token(opTimer, 0)).SetToken(l.token(opAbort, 0))
@@ -68,7 +68,7 @@ func (l *Link) finish() {
 		r.buf = nil
 		l.send[i] = sendQueue{}
 	}
-	if err := errors.Join(l.closeSockets(), l.quiet.close(), l.sending.close(), l.receiving.close(), l.mem.Close()); err != nil {
+	if err := errors.Join(l.closeSockets(), l.keepalive.close(), l.sending.close(), l.receiving.close(), l.mem.Close()); err != nil {
 		panic(fmt.Sprintf("transport: sockets of a connection were closed by somebody else: %v", err))
 	}
 	l.events.Down(l, l.reason, l.err)

@@ -19,7 +19,7 @@ import (
 // A chain that fails posts one completion. The mark, which the last operation writes, shows whether a chain has
 // finished. A chain that waits for its time is cancelled when there is something else to send, which then goes out
 // behind the ping.
-type quiet struct {
+type keepalive struct {
 	mark  *uring.Marker
 	timer *uring.Timer
 	busy  bool          // a chain may be in the ring
@@ -29,7 +29,7 @@ type quiet struct {
 	every time.Duration // of the timer
 }
 
-func (k *quiet) open(mem *uring.Mem) (err error) {
+func (k *keepalive) open(mem *uring.Mem) (err error) {
 	if k.mark, err = uring.NewMarker(mem); err != nil {
 		return err
 	}
@@ -39,18 +39,18 @@ func (k *quiet) open(mem *uring.Mem) (err error) {
 	return nil
 }
 
-func (k *quiet) close() error { return errors.Join(k.mark.Close(), k.timer.Close()) }
+func (k *keepalive) close() error { return errors.Join(k.mark.Close(), k.timer.Close()) }
 
 // set has the timer tick after wait. A timer that has that interval already is left alone, so a periodic ping needs no
 // system call.
-func (k *quiet) set(wait time.Duration) error {
+func (k *keepalive) set(wait time.Duration) error {
 	now := time.Now()
 	early := now.Add(wait).Sub(k.next)
 	if k.next.After(now) && k.every == wait && early >= 0 && early < wait/8 {
 		k.next = k.next.Add(k.every)
 		return nil
 	}
-	first := together(now, wait)
+	first := alignWakeup(now, wait)
 	if err := k.timer.Set(first, wait); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ var began = time.Now()
 
 // alignWakeup returns a little less than wait, so that the timers of many idle connections expire in groups, and wake
 // the machine less often.
-func together(now time.Time, wait time.Duration) time.Duration {
+func alignWakeup(now time.Time, wait time.Duration) time.Duration {
 	const parts = 32 // So many groups share one wait, so that each keeps a processor busy only for a moment.
 	return wait - now.Add(wait).Sub(began)%max(wait/parts, 1)
 }
@@ -76,28 +76,28 @@ func keepsAlive(c wire.Code) bool { return c == wire.PPing || c == wire.PPingAck
 // thread's sleep.
 func (l *Link) SendAfter(wait time.Duration, p *wire.Packet) {
 	q := &l.send[index(wire.Control)]
-	l.notice()
+	l.checkChain()
 	if l.phase != up || q.broken || q.n > 0 || wait <= 0 {
 		l.Send(wire.Control, p, nil, 0)
 		return
 	}
-	if err := l.quiet.set(wait); err != nil {
+	if err := l.keepalive.set(wait); err != nil {
 		l.fail(DownNetwork, err)
 		return
 	}
 	l.giveBackAhead()
 	q.push(p, nil, 0, false)
-	l.whisper(q, true)
+	l.submitChain(q, true)
 }
 
 // submitChain submits the chain that sends what is queued.
-func (l *Link) whisper(q *sendQueue, timed bool) {
-	k := &l.quiet
+func (l *Link) submitChain(q *sendQueue, timed bool) {
+	k := &l.keepalive
 	q.prepare()
 	message := q.wire()
 	q.flying, k.busy, k.timed = true, true, timed
 	k.mark.Clear()
-	tok := l.token(opQuiet, uint32(index(q.stream)))
+	tok := l.token(opKeepalive, uint32(index(q.stream)))
 	step := func(s *uring.SQE) *uring.SQE { return s.SkipSuccess().SetToken(tok) }
 	l.ring.Reserve(4)
 	if timed {
@@ -119,8 +119,8 @@ func (l *Link) whisper(q *sendQueue, timed bool) {
 }
 
 // checkChain checks whether the chain has finished.
-func (l *Link) notice() {
-	k, q := &l.quiet, &l.send[index(wire.Control)]
+func (l *Link) checkChain() {
+	k, q := &l.keepalive, &l.send[index(wire.Control)]
 	if !k.busy || !k.mark.Set() {
 		return
 	}
@@ -129,31 +129,31 @@ func (l *Link) notice() {
 }
 
 // expedite cancels a chain that waits for its time. Its completion then has the packets sent at once.
-func (l *Link) hasten() {
-	k := &l.quiet
+func (l *Link) expedite() {
+	k := &l.keepalive
 	if k.asked {
 		return
 	}
 	k.asked = true
-	l.ring.SQE().Cancel(l.token(opQuiet, uint32(index(wire.Control)))).SetToken(l.token(opHasten, 0))
+	l.ring.SQE().Cancel(l.token(opKeepalive, uint32(index(wire.Control)))).SetToken(l.token(opExpedite, 0))
 	l.inflight++
 }
 
 // expedited takes the completion of that cancellation. A chain that is neither finished nor cancelled is just running.
-func (l *Link) hastened() {
-	k, q := &l.quiet, &l.send[index(wire.Control)]
+func (l *Link) expedited() {
+	k, q := &l.keepalive, &l.send[index(wire.Control)]
 	k.asked = false
-	switch l.notice(); {
+	switch l.checkChain(); {
 	case k.busy:
-		l.hasten()
+		l.expedite()
 	case !q.flying:
 		l.resume(q)
 	}
 }
 
 // chainFailed takes the completion of a chain that has failed or was cancelled.
-func (l *Link) unquiet(q *sendQueue, res int32) {
-	k := &l.quiet
+func (l *Link) chainFailed(q *sendQueue, res int32) {
+	k := &l.keepalive
 	if !k.busy {
 		panic(fmt.Sprintf("transport: a chain that is through ends with %d", res))
 	}

@@ -13,7 +13,7 @@ var ping, pong, ack = wire.Packet{Code: wire.PPing}, wire.Packet{Code: wire.PPin
 
 // A pair that only asks whether the other is there wakes for what comes, and
 // for nothing that it sends.
-func TestQuiet_OneWakePerPacket(t *testing.T) {
+func TestKeepalive_OneWakePerPacket(t *testing.T) {
 	r := newRing(t)
 	fa, fb := streams(t)
 	a, b := start(t, r, fa, 1, Options{}), start(t, r, fb, 1, Options{})
@@ -38,7 +38,7 @@ func TestQuiet_OneWakePerPacket(t *testing.T) {
 }
 
 // What there is to send does not wait for the ping's time, and follows it.
-func TestQuiet_PingGoesWithTheNext(t *testing.T) { inClearAndEncrypted(t, pingGoesWithTheNext) }
+func TestKeepalive_PingGoesWithTheNext(t *testing.T) { inClearAndEncrypted(t, pingGoesWithTheNext) }
 
 func pingGoesWithTheNext(t *testing.T, streams connect) {
 	r := newRing(t)
@@ -63,7 +63,7 @@ func pingGoesWithTheNext(t *testing.T, streams connect) {
 }
 
 // Pings, answers and others in any order and at any time arrive in that order.
-func TestQuiet_KeepsOrder(t *testing.T) {
+func TestKeepalive_KeepsOrder(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { keepsOrder(t, 0, streams) })
 	t.Run("as with TLS", func(t *testing.T) { keepsOrder(t, unix.MSG_WAITALL, streams) })
 	t.Run("encrypted", func(t *testing.T) { keepsOrder(t, 0, encryptedStreams) })
@@ -103,7 +103,7 @@ func keepsOrder(t *testing.T, without int, streams connect) {
 }
 
 // However a connection ends while a ping waits for its time, it ends at once.
-func TestQuiet_Ends(t *testing.T) {
+func TestKeepalive_Ends(t *testing.T) {
 	for name, end := range map[string]func(a, b *end){
 		"drop": func(a, _ *end) { a.link.Drop("no more") },
 		"stop": func(a, b *end) {

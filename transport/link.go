@@ -52,21 +52,21 @@ const (
 const (
 	opRecv uint8 = iota
 	opSend
-	opKick   // a Nop: parse the received bytes again
-	opTimer  // of Stop
-	opAbort  // cancels something
-	opQuiet  // a chain that sends, and completes only when it broke
-	opHasten // cancels it
-	opHeader // of a chunk; the index is that of headerToken
-	opBell   // of the lanes
-	opGather // a Nop: check whether acks go on waiting
-	opSentBeside
-	opReceivedBeside
+	opKick      // a Nop: parse the received bytes again
+	opTimer     // of Stop
+	opAbort     // cancels something
+	opKeepalive // a chain that sends, and completes only when it broke
+	opExpedite  // cancels it
+	opHeader    // of a chunk; the index is that of headerToken
+	opBell      // of the lanes
+	opGather    // a Nop: check whether acks go on waiting
+	opOffloadSent
+	opOffloadReceived
 	opAhead
 )
 
 // linkCounter numbers all Links of the process, for their tokens.
-var lives atomic.Uint32
+var linkCounter atomic.Uint32
 
 // reader receives one stream.
 type reader struct {
@@ -106,14 +106,14 @@ type Link struct {
 	err      error
 	inflight int // SQEs whose completions are due
 
-	send   [2]sendQueue // data, control
-	read   [2]reader
-	paused bool // Pause, or no buffer
-	quiet  quiet
-	gather gather
-	spread *spread // nil without lanes
+	send      [2]sendQueue // data, control
+	read      [2]reader
+	paused    bool // Pause, or no buffer
+	keepalive keepalive
+	gather    gather
+	spread    *spread // nil without lanes
 
-	sending, receiving beside
+	sending, receiving offload
 	receivesInto       []byte // of receiving
 	ahead              ahead
 
@@ -158,8 +158,8 @@ func (l *Link) Start(data, control int, level wire.Level) error {
 	if l.mem, err = l.o.newMem(); err != nil {
 		return fmt.Errorf("memory of a connection: %w", err)
 	}
-	l.ahead = ahead{buffers: [2][]byte{l.mem.Carve(aheadBytes, 4096), l.mem.Carve(aheadBytes, 4096)}, threshold: besideBytes} // First: see giveBackAhead.
-	if err = l.quiet.open(l.mem); err != nil {
+	l.ahead = ahead{buffers: [2][]byte{l.mem.Carve(aheadBytes, 4096), l.mem.Carve(aheadBytes, 4096)}, threshold: offloadBytes} // First: see giveBackAhead.
+	if err = l.keepalive.open(l.mem); err != nil {
 		return errors.Join(err, l.mem.Close())
 	}
 	l.sendFlags = unix.MSG_NOSIGNAL
@@ -172,7 +172,7 @@ func (l *Link) Start(data, control int, level wire.Level) error {
 	l.setup(wire.Control, control, level, controlRecvBytes)
 	l.sending.init(l.mem, l.sendLarge)
 	l.receiving.init(l.mem, l.receiveLarge)
-	l.gen = uint16(lives.Add(1))
+	l.gen = uint16(linkCounter.Add(1))
 	l.kind = l.ring.Attach(l)
 	l.phase = up
 	if l.o.Lanes != nil {
@@ -231,7 +231,7 @@ func (l *Link) Idle() (n uint32) {
 	taken := l.ring.Stats().SQEs
 	for i := range l.send {
 		q := &l.send[i]
-		if q.flying && taken < q.ticket && q.batch == q.n && !q.eager && q.bytes <= idleBytes && !q.encrypter.isFull() && !(i == index(wire.Control) && l.quiet.busy) {
+		if q.flying && taken < q.ticket && q.batch == q.n && !q.eager && q.bytes <= idleBytes && !q.encrypter.isFull() && !(i == index(wire.Control) && l.keepalive.busy) {
 			n++
 		}
 	}
@@ -252,7 +252,7 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 		return
 	}
 	if s == wire.Control {
-		l.notice()
+		l.checkChain()
 	}
 	if !q.push(p, payload, cookie, eager) {
 		l.fail(DownNetwork, fmt.Errorf("%d packets wait on the %v stream, there is no room for %v: the peer is too slow", q.n, s, p.Code))
@@ -260,7 +260,7 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 	}
 	if !q.flying {
 		if s == wire.Control && cookie == 0 && keepsAlive(p.Code) {
-			l.whisper(q, false)
+			l.submitChain(q, false)
 			return
 		}
 		if !l.gathers(q, p.Code) {
@@ -268,13 +268,13 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 		}
 		return
 	}
-	quiet := s == wire.Control && l.quiet.busy
+	keepalive := s == wire.Control && l.keepalive.busy
 	unseen := q.batch == q.n-1 && l.ring.Stats().SQEs < q.ticket // by the kernel
 	switch {
-	case unseen && q.cut == nil && q.bulk+bulkOf(payload) < besideBytes && (!quiet || !l.quiet.timed && cookie == 0) && q.extend():
+	case unseen && q.cut == nil && q.bulk+bulkOf(payload) < offloadBytes && (!keepalive || !l.keepalive.timed && cookie == 0) && q.extend():
 		q.encrypter.encrypt()
-	case quiet:
-		l.hasten()
+	case keepalive:
+		l.expedite()
 	}
 }
 
@@ -297,8 +297,8 @@ func (l *Link) Stop(why string) {
 	}
 	l.phase, l.reason, l.err = flushing, DownDropped, errors.New(why)
 	l.startTimer()
-	if l.notice(); l.quiet.busy {
-		l.hasten()
+	if l.checkChain(); l.keepalive.busy {
+		l.expedite()
 	}
 	for i := range l.read {
 		if r := &l.read[i]; !r.flying && !r.ended {
@@ -328,7 +328,7 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 	if t.Gen() != l.gen || l.phase == down {
 		return
 	}
-	if t.Op() != opQuiet {
+	if t.Op() != opKeepalive {
 		l.inflight--
 	}
 	switch i := t.Index(); t.Op() {
@@ -337,11 +337,11 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 		l.received(&l.read[i], res, flags)
 	case opSend:
 		l.sent(&l.send[i], l.send[i].encrypter.sent(res))
-	case opReceivedBeside:
+	case opOffloadReceived:
 		l.received(&l.read[i], l.receiving.ended(), uring.CQESockNonempty)
 	case opAhead:
 		l.readAheadEnded(&l.read[i])
-	case opSentBeside:
+	case opOffloadSent:
 		l.sent(&l.send[i], l.sending.ended())
 	case opKick:
 		r := &l.read[i]
@@ -351,18 +351,18 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 	case opTimer:
 		l.timer = false
 		l.fail(DownNetwork, nil) // the reason is known
-	case opQuiet:
-		l.unquiet(&l.send[i], res)
-	case opHasten:
-		l.hastened()
+	case opKeepalive:
+		l.chainFailed(&l.send[i], res)
+	case opExpedite:
+		l.expedited()
 	case opHeader:
 		l.headerReceived(&l.spread.places[i/2], int(i%2), res, flags)
 	case opBell:
-		l.rung()
+		l.bellRang()
 	case opGather:
 		l.gathered()
 	}
-	if l.phase == closing && l.inflight == 0 && !l.quiet.busy {
+	if l.phase == closing && l.inflight == 0 && !l.keepalive.busy {
 		l.finish()
 	}
 }

@@ -23,13 +23,13 @@ import (
 const (
 	// offloadBytes is the amount of large payloads from which offloading pays. Handing the work over and back costs as
 	// much as about 40 KiB do.
-	besideBytes = 192 << 10
+	offloadBytes = 192 << 10
 	// offloadTimeout is how long the goroutine waits for its socket.
-	besidePatience = 2 * time.Millisecond
+	offloadTimeout = 2 * time.Millisecond
 )
 
 // offload runs the work of one direction of the data stream on a goroutine.
-type beside struct {
+type offload struct {
 	work func() int32
 	run  func() // It is made once, so that a start allocates nothing.
 
@@ -37,7 +37,7 @@ type beside struct {
 	hasBell bool
 	count   []byte
 
-	patience time.Duration // How long the work waits for its socket.
+	timeout  time.Duration // How long the work waits for its socket.
 	running  sync.WaitGroup
 	result   int32
 	panicked any
@@ -45,10 +45,10 @@ type beside struct {
 	failure  int32 // A socket reports its error only once, so all further turns end with this one.
 }
 
-var ding = binary.NativeEndian.AppendUint64(nil, 1)
+var eventfdOne = binary.NativeEndian.AppendUint64(nil, 1)
 
-func (b *beside) init(mem *uring.Mem, work func() int32) {
-	b.work, b.count = work, mem.Carve(len(ding), 8)
+func (b *offload) init(mem *uring.Mem, work func() int32) {
+	b.work, b.count = work, mem.Carve(len(eventfdOne), 8)
 	b.run = func() {
 		defer b.end(b.bell)
 		debug.SetPanicOnFault(true)
@@ -57,17 +57,17 @@ func (b *beside) init(mem *uring.Mem, work func() int32) {
 }
 
 // end passes a panic on to the ring's thread, so that it ends only that resource.
-func (b *beside) end(bell int) {
+func (b *offload) end(bell int) {
 	if v := recover(); v != nil {
 		b.panicked = fmt.Sprintf("%v\n%s", v, debug.Stack())
 	}
 	b.running.Done()
-	_, _ = unix.Write(bell, ding) // Its count is 0, so this cannot fail.
+	_, _ = unix.Write(bell, eventfdOne) // Its count is 0, so this cannot fail.
 }
 
 // takes reports whether the next send or receive, which has so many bytes of large payloads, is offloaded.
-func (b *beside) takes(bulk int) bool {
-	pays := bulk >= besideBytes && !b.stalled
+func (b *offload) takes(bulk int) bool {
+	pays := bulk >= offloadBytes && !b.stalled
 	if b.stalled = false; !pays && b.failure == 0 {
 		return false
 	}
@@ -79,7 +79,7 @@ func (b *beside) takes(bulk int) bool {
 }
 
 // startOffload starts the goroutine. Its end is a completion with the given operation in its token.
-func (l *Link) startBeside(b *beside, op uint8) {
+func (l *Link) startOffload(b *offload, op uint8) {
 	b.running.Add(1)
 	go b.run()
 	go func() {}() // The scheduler keeps the newest goroutine for this thread, and lets another thread steal it only after a sleep. An empty goroutine takes that slot.
@@ -88,14 +88,14 @@ func (l *Link) startBeside(b *beside, op uint8) {
 }
 
 // ended returns the result of the work.
-func (b *beside) ended() int32 {
+func (b *offload) ended() int32 {
 	if b.running.Wait(); b.panicked != nil {
 		panic(b.panicked)
 	}
 	return b.result
 }
 
-func (b *beside) close() error {
+func (b *offload) close() error {
 	if !b.hasBell {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (b *beside) close() error {
 
 // AwaitOffload returns when no goroutine of the Link accesses a payload any more. It is for the owner of a ring whose
 // thread has ended without Events.Down.
-func (l *Link) AwaitBeside() {
+func (l *Link) AwaitOffload() {
 	l.sending.running.Wait()
 	l.receiving.running.Wait()
 }
@@ -112,8 +112,8 @@ func (l *Link) AwaitBeside() {
 // call makes a non-blocking system call, and repeats it once if the socket becomes ready within the timeout. The result
 // has the form of a completion's. It repeats only once because, before Linux 6.5, a socket with the kernel's TLS polls
 // as ready with half a record.
-func (b *beside) call(trap uintptr, fd int, events int16, arg unsafe.Pointer, arg3, arg4 int) int32 {
-	for waits := b.patience > 0; b.failure == 0; waits = false {
+func (b *offload) call(trap uintptr, fd int, events int16, arg unsafe.Pointer, arg3, arg4 int) int32 {
+	for waits := b.timeout > 0; b.failure == 0; waits = false {
 		n, _, errno := unix.RawSyscall6(trap, uintptr(fd), uintptr(arg), uintptr(arg3), uintptr(arg4), 0, 0)
 		switch res := -int32(errno); {
 		case errno == 0:
@@ -121,7 +121,7 @@ func (b *beside) call(trap uintptr, fd int, events int16, arg unsafe.Pointer, ar
 		case !again(res):
 			b.failure = res
 		case waits:
-			wait, limit := [1]unix.PollFd{{Fd: int32(fd), Events: events}}, unix.NsecToTimespec(int64(b.patience))
+			wait, limit := [1]unix.PollFd{{Fd: int32(fd), Events: events}}, unix.NsecToTimespec(int64(b.timeout))
 			_, _ = unix.Ppoll(wait[:], &limit, nil) // The second call tells what has come of it.
 		default:
 			b.stalled = true
@@ -131,11 +131,11 @@ func (b *beside) call(trap uintptr, fd int, events int16, arg unsafe.Pointer, ar
 	return b.failure
 }
 
-func (b *beside) sendMsg(fd int, m *unix.Msghdr) int32 {
+func (b *offload) sendMsg(fd int, m *unix.Msghdr) int32 {
 	return b.call(unix.SYS_SENDMSG, fd, unix.POLLOUT, unsafe.Pointer(m), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, 0)
 }
 
-func (b *beside) recv(fd int, into []byte) int32 {
+func (b *offload) recv(fd int, into []byte) int32 {
 	return b.call(unix.SYS_RECVFROM, fd, unix.POLLIN, unsafe.Pointer(&into[0]), len(into), unix.MSG_DONTWAIT)
 }
 
@@ -159,9 +159,9 @@ func (l *Link) sendLarge() (taken int32) {
 }
 
 // receiveOffloaded has the goroutine receive the next plain bytes of the data stream.
-func (l *Link) receiveBeside(into []byte, patience time.Duration, op uint8) {
-	l.receivesInto, l.receiving.patience = into, patience
-	l.startBeside(&l.receiving, op)
+func (l *Link) receiveOffloaded(into []byte, timeout time.Duration, op uint8) {
+	l.receivesInto, l.receiving.timeout = into, timeout
+	l.startOffload(&l.receiving, op)
 }
 
 // receiveLarge is the goroutine's side of receiveOffloaded. Errors count as in sendLarge.

@@ -28,7 +28,7 @@ func roomy(streams connect) connect {
 // flood sends n writes, mostly large ones. Their cookies count from 1.
 func flood(tr *traffic, from *end, n int) (sent []got) {
 	for i := range n {
-		size := []int{4096, large, 128 << 10, 128 << 10, 128 << 10, besideBytes, 1 << 20}[tr.rnd.IntN(7)]
+		size := []int{4096, large, 128 << 10, 128 << 10, 128 << 10, offloadBytes, 1 << 20}[tr.rnd.IntN(7)]
 		g := got{stream: wire.Data, packet: wire.Packet{Code: wire.PData, Seq: uint32(i), DataLen: uint32(size)}, data: tr.mem[tr.rnd.IntN(3<<20):][:size]}
 		from.link.Send(g.stream, &g.packet, g.data, uint64(i+1))
 		sent = append(sent, g)
@@ -46,7 +46,7 @@ func turns(t *testing.T, r *uring.Ring, n int) {
 	}
 }
 
-func TestBeside_LargeWritesArriveAsTheyWereSent(t *testing.T) {
+func TestOffload_LargeWritesArriveAsTheyWereSent(t *testing.T) {
 	inClearAndEncrypted(t, func(t *testing.T, streams connect) {
 		r := newRing(t)
 		fa, fb := roomy(streams)(t)
@@ -61,7 +61,7 @@ func TestBeside_LargeWritesArriveAsTheyWereSent(t *testing.T) {
 	})
 }
 
-func TestBeside_SmallWritesStayOnTheThread(t *testing.T) {
+func TestOffload_SmallWritesStayOnTheThread(t *testing.T) {
 	r := newRing(t)
 	fa, fb := roomy(encryptedStreams)(t)
 	a, b := start(t, r, fa, 1, Options{}), start(t, r, fb, 1, Options{})
@@ -76,12 +76,12 @@ func TestBeside_SmallWritesStayOnTheThread(t *testing.T) {
 	finish(t, r, a, b)
 }
 
-func TestBeside_Renewal(t *testing.T) {
+func TestOffload_Renewal(t *testing.T) {
 	inClearAndEncrypted(t, func(t *testing.T, streams connect) { testRenewal(t, roomy(streams)) })
 }
 
 // Whenever either end gives up, what has arrived is the beginning of what was sent. After Stop it is all of that.
-func TestBeside_EndAtAnyTime(t *testing.T) {
+func TestOffload_EndAtAnyTime(t *testing.T) {
 	inClearAndEncrypted(t, func(t *testing.T, streams connect) {
 		tr := newTraffic(t, 2)
 		for round := range 24 {
@@ -105,7 +105,7 @@ func TestBeside_EndAtAnyTime(t *testing.T) {
 }
 
 // A record is changed while the socket has much more behind it.
-func TestBeside_ChangedRecordEndsTheStream(t *testing.T) {
+func TestOffload_ChangedRecordEndsTheStream(t *testing.T) {
 	for _, size := range []uint32{128 << 10, 1 << 20} {
 		t.Run("", func(t *testing.T) {
 			r := newRing(t)
@@ -133,7 +133,7 @@ func TestBeside_ChangedRecordEndsTheStream(t *testing.T) {
 }
 
 // A socket tells of a reset only once, and the goroutine meets that behind other bytes.
-func TestBeside_ErrorIsNotLost(t *testing.T) {
+func TestOffload_ErrorIsNotLost(t *testing.T) {
 	for _, size := range []uint32{128 << 10, 1 << 20} {
 		t.Run("", func(t *testing.T) {
 			r := newRing(t)
@@ -159,7 +159,7 @@ func TestBeside_ErrorIsNotLost(t *testing.T) {
 	}
 }
 
-func TestBeside_IdleLinkGivesItsBuffersBack(t *testing.T) {
+func TestOffload_IdleLinkGivesItsBuffersBack(t *testing.T) {
 	a := newAcker(t)
 	a.offer(20, 128<<10, 0)
 	a.untilAsleep()
@@ -171,10 +171,10 @@ func TestBeside_IdleLinkGivesItsBuffersBack(t *testing.T) {
 	}
 }
 
-func TestBeside_PanicReachesTheThread(t *testing.T) {
-	var b beside
+func TestOffload_PanicReachesTheThread(t *testing.T) {
+	var b offload
 	b.init(newMem(t, 4096), func() int32 { panic("our bug") })
-	if !b.takes(besideBytes) {
+	if !b.takes(offloadBytes) {
 		t.Fatal("there is no eventfd")
 	}
 	b.running.Add(1)

@@ -49,11 +49,11 @@ func (l *Link) startSpread() {
 	l.send[0].cut.number, l.read[0].order.number = s.bundle.Sent, s.bundle.Received
 	l.spread = s
 	l.sendFlags &^= unix.MSG_WAITALL // so that each send completes, a quiet one too
-	l.rung()
+	l.bellRang()
 }
 
 // bellRang takes up new lanes, and waits for the bundle's eventfd again.
-func (l *Link) rung() {
+func (l *Link) bellRang() {
 	s := l.spread
 	if l.phase != up {
 		return
@@ -92,8 +92,8 @@ func (l *Link) retire() {
 func (l *Link) leave(n *lane) {
 	s := l.spread
 	if l.send[0].cut.lane == n || l.send[1].cut.lane == n {
-		if l.quiet.busy {
-			l.hasten()
+		if l.keepalive.busy {
+			l.expedite()
 		}
 		return
 	}

@@ -37,10 +37,10 @@ func (l *Link) receive(r *reader) {
 		return
 	case l.receiving.takes(bulk):
 		r.flying, r.ticket = true, 0
-		l.receiveBeside(b, besidePatience, opReceivedBeside)
+		l.receiveOffloaded(b, offloadTimeout, opOffloadReceived)
 		return
 	}
-	if len(b) >= besideBytes { // The socket has stalled. Only its next bytes are waited for here.
+	if len(b) >= offloadBytes { // The socket has stalled. Only its next bytes are waited for here.
 		flags &^= unix.MSG_WAITALL
 	}
 	s := l.ring.SQE()
@@ -181,8 +181,8 @@ func (l *Link) deliver(r *reader) {
 func (l *Link) transmit(q *sendQueue) {
 	if q.prepare(); q.stream == wire.Data && l.sending.takes(q.bulk) {
 		q.flying, q.ticket = true, 0
-		l.sending.patience = besidePatience
-		l.startBeside(&l.sending, opSentBeside)
+		l.sending.timeout = offloadTimeout
+		l.startOffload(&l.sending, opOffloadSent)
 		return
 	}
 	l.ring.SQE().SendMsg(q.fd, q.wire(), l.sendFlags).SetToken(l.token(opSend, uint32(index(q.stream))))

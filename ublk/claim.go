@@ -53,24 +53,24 @@ func (e *BusyError) Error() string {
 func (e *BusyError) Unwrap() error { return unix.EBUSY }
 
 // claimTimeout is how long the helper waits for a brief user to go, such as the probe that udev runs after each close.
-const claimPatience = 500 * time.Millisecond
+const claimTimeout = 500 * time.Millisecond
 
 // ServeClaim is the main function of the helper process. It claims the disk at path, reports on out, and keeps the
 // claim until in ends. If in ends before the report, the helper releases the disk at once, although one of its threads
 // may hang in the kernel until the disk's I/O goes on.
 func ServeClaim(path string, in io.Reader, out io.Writer) error {
-	h := &hold{path: path, fd: -1}
+	h := &heldDisk{path: path, fd: -1}
 	return h.serve(h.take, in, out)
 }
 
 // ServeWriteOut is the main function of a helper that claims nothing. It writes back the page cache of the disk at
 // path, whoever uses the disk, and reports to ClaimDisk.
 func ServeWriteOut(path string, in io.Reader, out io.Writer) error {
-	h := &hold{path: path, fd: -1}
+	h := &heldDisk{path: path, fd: -1}
 	return h.serve(h.writeOut, in, out)
 }
 
-func (h *hold) serve(take func() report, in io.Reader, out io.Writer) error {
+func (h *heldDisk) serve(take func() report, in io.Reader, out io.Writer) error {
 	taken, ended := make(chan report, 1), make(chan error, 1)
 	go func() { taken <- take() }()
 	go func() {
@@ -94,7 +94,7 @@ func (h *hold) serve(take func() report, in io.Reader, out io.Writer) error {
 // claim opens path exclusively, or says who has it.
 func claim(path string) (fd int, holders []Holder, err error) {
 	fd = -1
-	ctx, cancel := context.WithTimeout(context.Background(), claimPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), claimTimeout)
 	defer cancel()
 	err = retry(ctx, func() (bool, error) {
 		fd, holders, err = tryClaim(path)
@@ -138,7 +138,7 @@ type Claim struct {
 }
 
 // releaseTimeout is how long a helper may take to release the disk when it is told to.
-const letGoPatience = 2 * time.Second
+const releaseTimeout = 2 * time.Second
 
 // ClaimDisk starts helper, a command that calls ServeClaim or one of its variants, and reads its report. The error is a
 // *BusyError if the disk is in use, and an *UnwrittenError if the page cache cannot be written back. If ctx ends before
@@ -203,7 +203,7 @@ func (c *Claim) Release() error {
 // may hang for as long as the disk does.
 func (c *Claim) abandon() {
 	_ = c.in.Close()
-	kill := time.AfterFunc(letGoPatience, func() { _ = c.cmd.Process.Signal(os.Kill) })
+	kill := time.AfterFunc(releaseTimeout, func() { _ = c.cmd.Process.Signal(os.Kill) })
 	go func() {
 		_ = c.cmd.Wait() // The result does not matter.
 		kill.Stop()

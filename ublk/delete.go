@@ -16,8 +16,8 @@ type Deleter interface {
 	DeleteAsync(ctx context.Context, id int) error
 }
 
-// firstDeletePatience is how long DEL_DEV gets to reach the driver before it is cancelled.
-const firstDeletePatience = 50 * time.Millisecond
+// firstDeleteTimeout is how long DEL_DEV gets to reach the driver before it is cancelled.
+const firstDeleteTimeout = 50 * time.Millisecond
 
 // DeleteWithoutWaiting deletes a stopped device, and does not wait for the programs that still have its disk open. Its
 // id stays taken until they have closed it. The device may have been deleted in this way before.
@@ -29,7 +29,7 @@ func DeleteWithoutWaiting(ctx context.Context, d Deleter, id int) error {
 	if err := d.DeleteAsync(ctx, id); !errors.Is(err, ErrUnsupported) {
 		return err
 	}
-	timeouts := pause.Backoff{First: firstDeletePatience}
+	timeouts := pause.Backoff{First: firstDeleteTimeout}
 	for {
 		short, cancel := context.WithTimeout(ctx, timeouts.Next())
 		err := d.Delete(short, id)

@@ -58,12 +58,12 @@ func retry(ctx context.Context, try func() (done bool, err error)) error {
 }
 
 // openTimeout is how long udev may take to create the node, or a scanner to close it.
-const openPatience = 2 * time.Second
+const openTimeout = 2 * time.Second
 
 // OpenChar opens /dev/ublkcN, which has one opener at a time. A node that is
 // missing or busy is tried again for two seconds.
 func OpenChar(ctx context.Context, id int) (fd int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, openPatience)
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	err = retry(ctx, func() (bool, error) {
 		fd, err = unix.Open(CharPath(id), unix.O_RDWR|unix.O_CLOEXEC, 0)

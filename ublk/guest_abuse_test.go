@@ -120,7 +120,7 @@ func (r *raw) send(n uint32, op uapi.CmdOp, c uapi.IOCmd) {
 // result waits for a command's end.
 func (r *raw) result(n uint32) int32 {
 	r.t.Helper()
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(timeout); ; {
 		if res, ok := r.res[n]; ok {
 			return res
 		}

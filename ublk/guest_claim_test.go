@@ -42,7 +42,7 @@ func busy(t *testing.T, path, comm, how string, pid int) {
 	}
 	for _, h := range b.Holders {
 		if h.Comm == comm && strings.HasPrefix(h.How, how) && (pid == 0 || h.PID == pid) {
-			if pid != 0 && time.Since(h.Since) > patience {
+			if pid != 0 && time.Since(h.Since) > timeout {
 				t.Errorf("%v: since %v", h, h.Since)
 			}
 			return

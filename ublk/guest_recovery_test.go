@@ -64,7 +64,7 @@ func serveChild(text string) error {
 	so := options(&ublktest.File{Path: o.Path}, o.Size)
 	so.Add.Depth = o.Depth
 	var s *ublktest.Server
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if o.ID == ublk.AnyID {
 		s, err = ublktest.Start(ctx, ctl, so)
@@ -198,7 +198,7 @@ func TestGuestKillSaturated(t *testing.T) {
 // waitInflight waits until n requests are in the server.
 func waitInflight(t *testing.T, id, n int) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		var r, w int
 		b, err := os.ReadFile(fmt.Sprintf("/sys/block/ublkb%d/inflight", id))
 		if err != nil {
@@ -223,7 +223,7 @@ func TestGuestAbandon(t *testing.T) {
 	s.Hold(true)
 	load := background(t, s.Path(), "--rw=randwrite", "--bs=4k", "--iodepth=8", "--size=1m", "--verify=crc32c", "--do_verify=1")
 	waitInflight(t, s.ID(), 8)
-	for end := time.Now().Add(patience); s.Held() < 8; time.Sleep(time.Millisecond) { // the kernel has told of them, the reactor's turn comes
+	for end := time.Now().Add(timeout); s.Held() < 8; time.Sleep(time.Millisecond) { // the kernel has told of them, the reactor's turn comes
 		if time.Now().After(end) {
 			t.Fatalf("%d requests held", s.Held())
 		}

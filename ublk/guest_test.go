@@ -27,11 +27,11 @@ import (
 
 const mib = 1 << 20
 
-// patience bounds everything a guest test waits for; the guest is emulated.
-const patience = 2 * time.Minute
+// timeout bounds everything a guest test waits for; the guest is emulated.
+const timeout = 2 * time.Minute
 
 func deadline(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -11,11 +11,11 @@ import (
 // ServeIdle is the main function of a helper that reports to ClaimDisk whether the disk at path is unused, and its page
 // cache is clean. It locks nobody out, so the next user may come at once.
 func ServeIdle(path string, in io.Reader, out io.Writer) error {
-	h := &hold{path: path, fd: -1}
+	h := &heldDisk{path: path, fd: -1}
 	return h.serve(h.idle, in, out)
 }
 
-func (h *hold) idle() report {
+func (h *heldDisk) idle() report {
 	if r := h.writeOut(); r.Lost {
 		return r
 	}
@@ -29,11 +29,11 @@ func (h *hold) idle() report {
 // ServeUsers is the main of a helper that reports, to ClaimDisk, all users of the disk at path that can be found.
 // It neither reads nor writes the disk.
 func ServeUsers(path string, in io.Reader, out io.Writer) error {
-	h := &hold{path: path, fd: -1}
+	h := &heldDisk{path: path, fd: -1}
 	return h.serve(h.users, in, out)
 }
 
-func (h *hold) users() report {
+func (h *heldDisk) users() report {
 	holders, err := Holders(h.path)
 	if err != nil {
 		return refusal(nil, err)

@@ -11,11 +11,11 @@ import (
 // not depend on their number. A user that has opened the disk since is noticed by its claim or by its pages in the
 // cache, and otherwise finds the disk read-only.
 func ServeLock(path string, in io.Reader, out io.Writer) error {
-	h := &hold{path: path, fd: -1}
+	h := &heldDisk{path: path, fd: -1}
 	return h.serve(h.lock, in, out)
 }
 
-func (h *hold) lock() report {
+func (h *heldDisk) lock() report {
 	fd, err := unix.Open(h.path, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0)
 	if err == unix.EBUSY {
 		return refusal([]Holder{unknownHolder}, nil)

@@ -11,7 +11,7 @@ import (
 // ServeReadOnly is the main of a helper that makes the disk at path read-only, or writable, drops
 // what the page cache has read of it, and reports to ClaimDisk.
 func ServeReadOnly(path string, readOnly bool, in io.Reader, out io.Writer) error {
-	h := &hold{path: path, fd: -1}
+	h := &heldDisk{path: path, fd: -1}
 	return h.serve(func() report { return refusal(nil, setReadOnly(path, readOnly)) }, in, out)
 }
 

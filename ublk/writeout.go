@@ -29,7 +29,7 @@ func (e *UnwrittenError) Error() string {
 }
 
 // heldDisk is a disk that a claim helper has.
-type hold struct {
+type heldDisk struct {
 	path string
 
 	mu       sync.Mutex
@@ -42,7 +42,7 @@ type hold struct {
 //
 // The first round may take long, and leaves the disk writable. Then the disk is made read-only. A program that has
 // opened it meanwhile is found by its descriptor, and the second round writes back what that program has written.
-func (h *hold) take() report {
+func (h *heldDisk) take() report {
 	fd, holders, err := claim(h.path)
 	if err != nil || len(holders) > 0 {
 		return refusal(holders, err)
@@ -70,7 +70,7 @@ func (h *hold) take() report {
 	return r
 }
 
-func (h *hold) writeOut() report {
+func (h *heldDisk) writeOut() report {
 	if err := writeOut(h.path); err != nil {
 		return report{Err: err.Error(), Lost: true}
 	}
@@ -86,7 +86,7 @@ func refusal(holders []Holder, err error) report {
 }
 
 // keep notes the claim, unless nobody wants it any more.
-func (h *hold) keep(fd int) bool {
+func (h *heldDisk) keep(fd int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.over {
@@ -98,7 +98,7 @@ func (h *hold) keep(fd int) bool {
 }
 
 // free tells whether the disk is not held.
-func (h *hold) free() bool {
+func (h *heldDisk) free() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.fd < 0
@@ -106,7 +106,7 @@ func (h *hold) free() bool {
 
 // makeReadOnly makes the disk read-only. New writes to its page cache fail from then on, but the writeback of dirty
 // pages does not.
-func (h *hold) makeReadOnly() error {
+func (h *heldDisk) makeReadOnly() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.fd < 0 {
@@ -124,7 +124,7 @@ func (h *hold) makeReadOnly() error {
 }
 
 // letGo ends the claim and leaves the disk as it was. It may be called again.
-func (h *hold) letGo() error {
+func (h *heldDisk) letGo() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.over = true

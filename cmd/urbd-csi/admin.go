@@ -14,7 +14,7 @@ import (
 
 // This file has the commands that an administrator runs in the pod of a controller.
 
-const listingPatience = 30 * time.Second
+const listingTimeout = 30 * time.Second
 
 // adminCommand declares the common flags. The function that it returns calls do with a controller that never takes the
 // Lease.
@@ -23,7 +23,7 @@ func adminCommand(flags *flag.FlagSet, o *controller.Options, do func(context.Co
 	return func(ctx context.Context) error {
 		following, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
-		limit := time.AfterFunc(listingPatience, func() { stop(fmt.Errorf("it has taken more than %v", listingPatience)) })
+		limit := time.AfterFunc(listingTimeout, func() { stop(fmt.Errorf("it has taken more than %v", listingTimeout)) })
 		cluster, err := connect(following)
 		if limit.Stop(); err != nil {
 			return err

@@ -133,12 +133,12 @@ func (c *memoryCluster) Guard(_ context.Context, plan func(map[string]decide.Gua
 }
 
 // expectHolds compares the holds of all guards, in any order of their nodes.
-func (c *memoryCluster) expectHolds(want ...decide.Hold) error {
+func (c *memoryCluster) expectHolds(want ...decide.GuardClass) error {
 	c.guarding.Lock()
 	defer c.guarding.Unlock()
-	var holds []decide.Hold
+	var holds []decide.GuardClass
 	for _, g := range c.guards {
-		holds = append(holds, g.Hold)
+		holds = append(holds, g.Class)
 	}
 	if slices.Sort(holds); !slices.Equal(holds, want) {
 		return fmt.Errorf("the guards are %+v", c.guards)
@@ -150,7 +150,7 @@ func (c *memoryCluster) expectHolds(want ...decide.Hold) error {
 func (c *memoryCluster) evictGuard(node string) error {
 	c.guarding.Lock()
 	defer c.guarding.Unlock()
-	if g, exists := c.guards[node]; exists && g.Hold != decide.Spare {
+	if g, exists := c.guards[node]; exists && g.Class != decide.Spare {
 		return fmt.Errorf("the guard of %s is %+v", node, g)
 	}
 	delete(c.guards, node)

@@ -43,7 +43,7 @@ func TestLongLostData(t *testing.T) {
 	})
 }
 
-func TestLongFileSystemsAreJudged(t *testing.T) {
+func TestLongFileSystemsAreChecked(t *testing.T) {
 	needLong(t)
 	s := newSite(t, time.Hour)
 	alpha := s.nodes[0]

@@ -326,8 +326,8 @@ func TestLongFailOverAndRebuilding(t *testing.T) {
 
 	t.Log("Its copy is rebuilt on the tie-breaker. When it is back, its write fails, and it is cleaned and joins.")
 	s.awaitHealth(health.Warning, "only two nodes")
-	alpha.Mend()
-	if late.Wait(patience) == 0 {
+	alpha.Reconnect()
+	if late.Wait(timeout) == 0 {
 		t.Fatal("the old node has completed a write")
 	}
 	s.api.edit(func() { s.api.pods = nil })

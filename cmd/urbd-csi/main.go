@@ -54,7 +54,7 @@ const (
 	// sidecarGracePeriod is how long the sidecars stay connected after this controller has lost the Lease. With a slow
 	// API server the same controller often takes the Lease again, and the kubelet waits longer before each restart of a
 	// sidecar.
-	comebackPatience = 20 * time.Second
+	sidecarGracePeriod = 20 * time.Second
 
 	certifyPeriod = 5 * time.Second
 
@@ -208,7 +208,7 @@ func clusterFlags(flags *flag.FlagSet, o *controller.Options) func(context.Conte
 			return nil, fmt.Errorf("%w. Correct the chart's csi.replicationNetwork", err)
 		}
 		if o.Location, o.LocationSecret = os.Getenv(locationEnv), os.Getenv(locationSecretEnv); o.Location != "" {
-			if _, err := backup.ParsePlace(farcopy.ResticPrefix + o.Location); err != nil { // It refuses a location that contains a password.
+			if _, err := backup.ParseDestination(farcopy.ResticPrefix + o.Location); err != nil { // It refuses a location that contains a password.
 				return nil, fmt.Errorf("the chart's csi.backup.location: %w", err)
 			}
 		}
@@ -288,7 +288,7 @@ func runController(ctx context.Context, c *controller.Controller, socket string,
 			serving, stop := context.WithCancel(ctx)
 			go func() {
 				defer stop()
-				for isLeader := true; isLeader; isLeader = pause.For(serving, comebackPatience) == nil && c.IsLeader() {
+				for isLeader := true; isLeader; isLeader = pause.For(serving, sidecarGracePeriod) == nil && c.IsLeader() {
 					select {
 					case <-deposed:
 						log.Info().Msg("this controller does not lead any more")

@@ -13,7 +13,7 @@ import (
 )
 
 // A VolumeSnapshot that "urbd-csi recover" has printed is ready long before a pod asks for its claim.
-func TestLongStateOfAVolumeSnapshotStays(t *testing.T) {
+func TestLongBackupOfAVolumeSnapshotStays(t *testing.T) {
 	needLong(t)
 	s := newSite(t, time.Hour)
 	isReady := func(id string) bool {

@@ -24,7 +24,7 @@ func (s *site) admin() *controller.Controller {
 
 func (c *claim) rescue() {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	check(c.t, c.admin().Rescue(ctx, "default/"+c.id, "", true, io.Discard))
 }

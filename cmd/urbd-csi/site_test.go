@@ -33,7 +33,7 @@ import (
 const (
 	helperPath = "cmd/urbd-csi/testdata/nbd-helper" // From the top of the tree.
 	kubeletDir = "/run/kubelet"
-	patience   = 4 * time.Minute
+	timeout    = 4 * time.Minute
 	mib        = 1 << 20
 )
 
@@ -169,7 +169,7 @@ func (s *site) restartController(change func(*controller.Options)) {
 func (s *site) socket(name string) string { return filepath.Join(s.dir, name+".sock") }
 
 func (s *site) dial(name string, more ...grpc.DialOption) *grpc.ClientConn {
-	soon := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second}, MinConnectTimeout: patience}
+	soon := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second}, MinConnectTimeout: timeout}
 	conn := must(grpc.NewClient("unix://"+s.socket(name), append(more, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(soon),
 		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)), grpc.WithUnaryInterceptor(s.repeatWhileUnavailable))...))
 	s.t.Cleanup(func() { _ = conn.Close() })
@@ -178,7 +178,7 @@ func (s *site) dial(name string, more ...grpc.DialOption) *grpc.ClientConn {
 
 // repeatWhileUnavailable does what the sidecars and the kubelet do. On a busy machine an agent may miss a question.
 func (s *site) repeatWhileUnavailable(ctx context.Context, method string, q, r any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		err := call(ctx, method, q, r, conn, options...)
@@ -252,7 +252,7 @@ func (s *site) health() string {
 
 func (s *site) await(what string, look func() error) {
 	s.t.Helper()
-	lab.Eventually(s.t, patience, what, func() error {
+	lab.Eventually(s.t, timeout, what, func() error {
 		err := look()
 		if err != nil {
 			time.Sleep(200 * time.Millisecond) // A look may run programs on all nodes.

@@ -402,7 +402,7 @@ func TestLongSourcesOfAnotherSize(t *testing.T) {
 	}
 }
 
-func TestLongRestoresOfMissingStates(t *testing.T) {
+func TestLongRestoresOfMissingBackups(t *testing.T) {
 	needLong(t)
 	s := newSite(t, time.Hour)
 	c := s.newClaim("data", "", 4*mib).create()

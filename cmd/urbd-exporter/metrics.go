@@ -110,13 +110,13 @@ var (
 	unreadable    = gauge("urbd_device_unreadable_places", "How many ranges the disk cannot read at the moment", ofDevice)
 	badPlaces     = gauge("urbd_device_bad_places", "How many ranges the disk has failed to read within a day, repaired or not", ofDevice)
 
-	hasSums      = gauge("urbd_device_checksums", "Whether the disk keeps checksums", ofDevice)
-	sumsKnown    = gauge("urbd_device_checksums_known_bytes", "The blocks with data that have a checksum", ofDevice)
-	sumsUnlearnt = gauge("urbd_device_checksums_unlearnt_bytes", "How much was written and has no checksum yet; an upper limit after a crash", ofDevice)
-	sumsShare    = gauge("urbd_device_checksums_ratio", "The known bytes out of all that were written; 1 for an empty volume", ofDevice)
-	mismatches   = counter("urbd_device_checksum_mismatches_total", "How often a read has met a block that fails its checksum", ofDevice)
-	mendedRot    = counter("urbd_device_checksum_mended_blocks_total", "Corrupt blocks of this disk that were written again from another copy", ofDevice)
-	damagedSums  = counter("urbd_device_checksums_damaged_total", "Blocks of the checksums themselves that were found damaged on this disk", ofDevice)
+	hasChecksums     = gauge("urbd_device_checksums", "Whether the disk keeps checksums", ofDevice)
+	checksumsKnown   = gauge("urbd_device_checksums_known_bytes", "The blocks with data that have a checksum", ofDevice)
+	checksumsMissing = gauge("urbd_device_checksums_unlearnt_bytes", "How much was written and has no checksum yet; an upper limit after a crash", ofDevice)
+	checksumsShare   = gauge("urbd_device_checksums_ratio", "The known bytes out of all that were written; 1 for an empty volume", ofDevice)
+	mismatches       = counter("urbd_device_checksum_mismatches_total", "How often a read has met a block that fails its checksum", ofDevice)
+	repairedBlocks   = counter("urbd_device_checksum_mended_blocks_total", "Corrupt blocks of this disk that were written again from another copy", ofDevice)
+	damagedChecksums = counter("urbd_device_checksums_damaged_total", "Blocks of the checksums themselves that were found damaged on this disk", ofDevice)
 
 	backupNewest  = gauge("urbd_backup_newest_timestamp_seconds", "The instant of the newest scheduled backup, as far as this node knows", ofResource)
 	backupOverdue = gauge("urbd_backup_overdue", "Whether that backup is much older than the period of the schedule", ofResource)
@@ -184,7 +184,7 @@ func (s sender) resource(r *control.Resource) {
 	s.flag(forceFailures, info.FailIO, r.Name)
 	service := health.ServiceOf(r.Name)
 	repositories, _ := farcopy.ReadFindings(r.Name) // Most resources have none, and health tells of a damaged file.
-	s.health(health.Judge(r, health.Context{Now: time.Now(), Service: service, Backup: farcopy.Look(r.Name), Repositories: repositories}))
+	s.health(health.Evaluate(r, health.Context{Now: time.Now(), Service: service, Backup: farcopy.Read(r.Name), Repositories: repositories}))
 	s.service(r.Name, service)
 	if latest := r.Scrubs().Latest; latest.IsActive() {
 		s.put(scrubProgress, float64(latest.Done)/float64(max(latest.Total, 1)), r.Name)
@@ -228,7 +228,7 @@ func (s sender) health(report health.Report) {
 	s.flag(scrubOverdue, report.Symptoms[health.ScrubOverdue] != health.OK, report.Name)
 	if last := report.LastScrub; last != nil {
 		s.put(scrubEnd, float64(last.Ended), report.Name)
-		for result, n := range map[string]uint64{"differing": last.Differing, "repaired": last.Repaired, "mended": last.Mended, "left": last.Left} {
+		for result, n := range map[string]uint64{"differing": last.Differing, "repaired": last.Repaired, "mended": last.Rewritten, "left": last.Left} {
 			s.put(scrubBlocks, float64(n), report.Name, result)
 		}
 	}
@@ -241,7 +241,7 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	s.flag(isClient, info.IntentionalDiskless, about...)
 	s.flag(diskless, info.DiskState == genl.Diskless && !info.IntentionalDiskless, about...)
 	s.flag(quorum, info.HasQuorum, about...)
-	if stats.Promise != "" { // It is empty while no engine has the volume.
+	if stats.Guarantee != "" { // It is empty while no engine has the volume.
 		s.flag(promise, health.HasPromise(d), about...)
 		s.flag(promiseWanted, health.IsPromiseWanted(r, d), about...)
 	}
@@ -253,7 +253,7 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	s.put(refusedWrites, float64(stats.RefusedWrites), about...)
 	s.put(requestWaits, float64(d.Facts.RequestWaitsMs)/1000, about...)
 	s.put(unreadable, float64(d.Facts.UnreadableCount), about...)
-	s.put(badPlaces, float64(d.Facts.BadPlaces), about...)
+	s.put(badPlaces, float64(d.Facts.BadLocations), about...)
 	s.checksums(d, about)
 	s.put(alWrites, float64(stats.ALWrites), about...)
 	s.put(bmWrites, float64(stats.BMWrites), about...)
@@ -263,16 +263,16 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 
 func (s sender) checksums(d *control.Device, about []string) {
 	c := health.ChecksumsOf(d)
-	if s.flag(hasSums, c != nil, about...); c == nil {
+	if s.flag(hasChecksums, c != nil, about...); c == nil {
 		return
 	}
 	s.put(mismatches, float64(c.Mismatches), about...)
-	s.put(damagedSums, float64(c.Damaged), about...)
-	s.put(mendedRot, float64(c.Mended), about...)
+	s.put(damagedChecksums, float64(c.Damaged), about...)
+	s.put(repairedBlocks, float64(c.Repaired), about...)
 	if !c.IsCounting {
-		s.put(sumsKnown, float64(c.KnownBytes), about...)
-		s.put(sumsUnlearnt, float64(c.UnlearntBytes), about...)
-		s.put(sumsShare, c.Share, about...)
+		s.put(checksumsKnown, float64(c.KnownBytes), about...)
+		s.put(checksumsMissing, float64(c.PendingBytes), about...)
+		s.put(checksumsShare, c.Share, about...)
 	}
 }
 

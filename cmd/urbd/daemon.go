@@ -73,14 +73,14 @@ func run(o options, from *predecessor) error {
 	defer stop()
 	var failed *successor
 	for {
-		heir, err := d.serve(ctx, from, failed)
-		if heir == nil {
+		next, err := d.serve(ctx, from, failed)
+		if next == nil {
 			return err
 		}
-		if heir.succeed(err) {
+		if next.takeOver(err) {
 			return nil
 		}
-		from, failed = nil, heir // The successor has failed, so this process begins another term.
+		from, failed = nil, next // The successor has failed, so this process begins another term.
 		d.log.Error().EmbedObject(logbook.Note).Msg("the successor failed: back in service")
 	}
 }
@@ -90,7 +90,7 @@ func run(o options, from *predecessor) error {
 // failed at the end of the previous term, or nil.
 func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor) (*successor, error) {
 	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: folders.VarLib, Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
-		LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), SumCache: sumCache(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
+		LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), ChecksumCache: sumCache(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
 	d.crashed = false // A later term takes over resources that this process has closed in order.
 	if err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor
 	defer lock.Close()
 	ctx, stop := outlastPrimaries(ctx, n.Snapshot, d.log)
 	defer stop()
-	door, err := openDoor(d, stop, n)
+	upgradeServer, err := listenForUpgrades(d, stop, n)
 	if err != nil {
 		d.log.Warn().Err(err).Msg("urbd upgrade will not work")
 	}
@@ -136,13 +136,13 @@ func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor
 		err = nil // A signal or an upgrade has ended the term, which is no error.
 	}
 	probes.retire()
-	heir := door.close()
-	if heir != nil {
+	next := upgradeServer.close()
+	if next != nil {
 		n.ExpectSuccessor()
-		heir.giveTurns(n)
+		next.giveBatches(n)
 	}
 	probes.close()
-	return d.leave(n, heir, err)
+	return d.leave(n, next, err)
 }
 
 // announce tells systemd, or the predecessor, that this daemon is serving.
@@ -157,20 +157,20 @@ func (d *daemon) announce(ctx context.Context, n *node.Node, from *predecessor) 
 }
 
 // leave ends a term by closing all resources.
-func (d *daemon) leave(n *node.Node, heir *successor, err error) (*successor, error) {
+func (d *daemon) leave(n *node.Node, next *successor, err error) (*successor, error) {
 	log := d.log.Info()
-	if heir == nil {
+	if next == nil {
 		_ = notify("STOPPING=1") // The daemon stops whether or not systemd hears of it.
 		if used := n.InUse(); used != "" {
 			log = d.log.Warn().Str("devices", used).Str("hint", "I/O of these devices waits for the next daemon; to end them: urbdadm down")
 		}
 	}
 	log.Msg("stopping")
-	if heir != nil {
-		heir.begin()
+	if next != nil {
+		next.begin()
 	}
 	begin := time.Now()
 	err = errors.Join(err, n.Close())
 	d.log.Info().Dur("ms", time.Since(begin)).Msg("all is closed")
-	return heir, err
+	return next, err
 }

@@ -14,14 +14,14 @@ import (
 // after its own upgrade in a dual-Primary resource, which is just when a rolling upgrade reaches the next node.
 
 const (
-	lifelinePatience = 10 * time.Second
-	lifelinePause    = 100 * time.Millisecond
+	dependentPrimaryTimeout = 10 * time.Second
+	dependentPrimaryPoll    = 100 * time.Millisecond
 )
 
 // awaitNoDependentPrimary waits a while for such resyncs to end. If they do not, its error names the Primary.
-func awaitNoLifeline(look func() []control.Resource) error {
-	for end := time.Now().Add(lifelinePatience); ; time.Sleep(lifelinePause) {
-		if err := lifeline(look()); err == nil || time.Now().After(end) {
+func awaitNoDependentPrimary(snapshot func() []control.Resource) error {
+	for end := time.Now().Add(dependentPrimaryTimeout); ; time.Sleep(dependentPrimaryPoll) {
+		if err := dependentPrimary(snapshot()); err == nil || time.Now().After(end) {
 			return err
 		}
 	}
@@ -29,7 +29,7 @@ func awaitNoLifeline(look func() []control.Resource) error {
 
 // dependentPrimary returns an error that names a Primary whose only good data are on this node, or nil if there is
 // none.
-func lifeline(tree []control.Resource) error {
+func dependentPrimary(tree []control.Resource) error {
 	for i := range tree {
 		r := &tree[i]
 		if replication.OnNoData(r.Opts.OnNoData) == replication.OnDSuspendIO {
@@ -38,7 +38,7 @@ func lifeline(tree []control.Resource) error {
 		for k := range r.Connections {
 			c := &r.Connections[k]
 			for _, p := range c.PeerDevices {
-				if c.Info.Role == genl.RolePrimary && feeds(p.Info.ReplState) && !servedByPeer(r, p.Volume) {
+				if c.Info.Role == genl.RolePrimary && isSyncSource(p.Info.ReplState) && !servedByPeer(r, p.Volume) {
 					return fmt.Errorf("%s is Primary of %s, and its I/O would fail: this node has the only good data while it is synchronised. Try again after urbdadm wait-sync %[2]s",
 						c.Net.Name, r.Name)
 				}
@@ -48,7 +48,7 @@ func lifeline(tree []control.Resource) error {
 	return nil
 }
 
-func feeds(r genl.Repl) bool {
+func isSyncSource(r genl.Repl) bool {
 	return r == genl.WFBitMapS || r == genl.SyncSource || r == genl.PausedSyncS
 }
 

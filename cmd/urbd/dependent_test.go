@@ -14,15 +14,15 @@ func peerOf(role genl.Role, repl genl.Repl, disk genl.Disk) control.Connection {
 		PeerDevices: []control.PeerDevice{{Info: genl.PeerDeviceInfo{ReplState: repl, DiskState: disk}}}}
 }
 
-func TestLifeline(t *testing.T) {
+func TestDependentPrimary(t *testing.T) {
 	fed := peerOf(genl.RolePrimary, genl.SyncSource, genl.Inconsistent)
 	for name, row := range map[string]struct {
-		peers    []control.Connection
-		noData   replication.OnNoData
-		lifeline bool
+		peers            []control.Connection
+		noData           replication.OnNoData
+		dependentPrimary bool
 	}{
-		"a Primary is synchronised": {peers: []control.Connection{fed}, lifeline: true},
-		"it is about to be":         {peers: []control.Connection{peerOf(genl.RolePrimary, genl.WFBitMapS, genl.Outdated)}, lifeline: true},
+		"a Primary is synchronised": {peers: []control.Connection{fed}, dependentPrimary: true},
+		"it is about to be":         {peers: []control.Connection{peerOf(genl.RolePrimary, genl.WFBitMapS, genl.Outdated)}, dependentPrimary: true},
 		"its I/O would wait":        {peers: []control.Connection{fed}, noData: replication.OnDSuspendIO},
 		"a third node serves it":    {peers: []control.Connection{fed, peerOf(genl.RoleSecondary, genl.Established, genl.UpToDate)}},
 		"a Secondary is":            {peers: []control.Connection{peerOf(genl.RoleSecondary, genl.SyncSource, genl.Inconsistent)}},
@@ -31,15 +31,15 @@ func TestLifeline(t *testing.T) {
 	} {
 		r := control.Resource{Name: "r0", Connections: row.peers}
 		r.Opts.OnNoData = uint32(row.noData)
-		if err := lifeline([]control.Resource{r}); (err != nil) != row.lifeline || err != nil && !strings.Contains(err.Error(), "wait-sync r0") {
+		if err := dependentPrimary([]control.Resource{r}); (err != nil) != row.dependentPrimary || err != nil && !strings.Contains(err.Error(), "wait-sync r0") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-func TestLifelineEnds(t *testing.T) {
+func TestDependentPrimaryEnds(t *testing.T) {
 	looks := 0
-	err := awaitNoLifeline(func() []control.Resource {
+	err := awaitNoDependentPrimary(func() []control.Resource {
 		if looks++; looks > 2 {
 			return nil
 		}

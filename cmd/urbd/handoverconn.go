@@ -19,9 +19,9 @@ type handoverConn struct {
 	in   *bufio.Reader
 }
 
-func newLine(f *os.File) *handoverConn { return &handoverConn{f, bufio.NewReader(f)} }
+func newHandoverConn(f *os.File) *handoverConn { return &handoverConn{f, bufio.NewReader(f)} }
 
-func (l *handoverConn) say(v any) error {
+func (l *handoverConn) send(v any) error {
 	b, err := jsonform.Marshal(v)
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (l *handoverConn) say(v any) error {
 }
 
 // sendWithFile sends v, and passes a file descriptor with it.
-func (l *handoverConn) give(v any, f *os.File) error {
+func (l *handoverConn) sendWithFile(v any, f *os.File) error {
 	b, err := jsonform.Marshal(v)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (l *handoverConn) give(v any, f *os.File) error {
 
 // receiveWithFile waits up to d for a message that may come with a file. The other process sends nothing else before
 // this side has answered, so one read gets the whole message.
-func (l *handoverConn) take(v any, d time.Duration) (*os.File, error) {
+func (l *handoverConn) receiveWithFile(v any, d time.Duration) (*os.File, error) {
 	if err := l.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func handedFile(rights []byte) *os.File {
 }
 
 // receive waits up to d for a message. It returns io.EOF if the other process is gone.
-func (l *handoverConn) hear(v any, d time.Duration) error {
+func (l *handoverConn) receive(v any, d time.Duration) error {
 	if err := l.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return err
 	}

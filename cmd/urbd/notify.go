@@ -17,7 +17,7 @@ func notify(state string) error {
 }
 
 // barrierTimeout is how long systemd may take to read the notifications.
-const barrierPatience = 5 * time.Second
+const barrierTimeout = 5 * time.Second
 
 // notifyDone waits until systemd has read the earlier notifications. If the sender ended before that, systemd could no
 // longer tell which unit they belong to. Mirrors sd_notify_barrier.
@@ -41,7 +41,7 @@ func notifyDone() error {
 	if err != nil {
 		return err
 	}
-	if err := r.SetReadDeadline(time.Now().Add(barrierPatience)); err != nil {
+	if err := r.SetReadDeadline(time.Now().Add(barrierTimeout)); err != nil {
 		return err
 	}
 	if _, err := r.Read(make([]byte, 1)); !isEOF(err) {
@@ -56,7 +56,7 @@ func sendWithFile(conn *net.UnixConn, text string, f *os.File) error {
 	if err != nil {
 		return err
 	}
-	if err := conn.SetWriteDeadline(time.Now().Add(barrierPatience)); err != nil {
+	if err := conn.SetWriteDeadline(time.Now().Add(barrierTimeout)); err != nil {
 		return err
 	}
 	var sent error

@@ -34,7 +34,7 @@ func (d *daemon) enter(ctl *control.Control) (lock *os.File, taken *netlink.Port
 // answer serves the admin port until ctx ends.
 func (d *daemon) answer(ctx context.Context, ctl *control.Control, taken *netlink.PortTaken) error {
 	if taken != nil {
-		if err := d.outlast(ctx, ctl, taken); err != nil {
+		if err := d.awaitPort(ctx, ctl, taken); err != nil {
 			return err
 		}
 	}
@@ -64,14 +64,14 @@ func (d *daemon) listen(ctl *control.Control) error {
 }
 
 // portRetryInterval is how often the daemon tries to bind an admin port that another user's process has taken.
-const strangerEvery = 100 * time.Millisecond
+const portRetryInterval = 100 * time.Millisecond
 
 // awaitPort waits until the admin port is free, and binds it. Meanwhile the resources are served, but nobody can
 // administer them.
-func (d *daemon) outlast(ctx context.Context, ctl *control.Control, taken *netlink.PortTaken) error {
+func (d *daemon) awaitPort(ctx context.Context, ctl *control.Control, taken *netlink.PortTaken) error {
 	d.log.Error().EmbedObject(logbook.Note).Err(taken).
 		Msg("urbdadm and urbdsetup cannot reach this daemon until that process, which is not root's, has ended")
-	t := time.NewTicker(strangerEvery)
+	t := time.NewTicker(portRetryInterval)
 	defer t.Stop()
 	for {
 		select {

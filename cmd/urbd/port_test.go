@@ -19,7 +19,7 @@ import (
 )
 
 // timeout is for what a slow and busy machine has to do.
-const patience = time.Minute
+const timeout = time.Minute
 
 // inNetwork runs the test in a network namespace of its own, which has a port of its own.
 func inNetwork(t *testing.T) bool {
@@ -82,7 +82,7 @@ func start(t *testing.T, attr *syscall.SysProcAttr, role string, args ...string)
 func (p *process) says(t *testing.T, text string) string {
 	t.Helper()
 	var before []string
-	for late := time.After(patience); ; {
+	for late := time.After(timeout); ; {
 		select {
 		case line, open := <-p.lines:
 			if strings.Contains(line, text) {
@@ -173,14 +173,14 @@ func TestPortStays(t *testing.T) {
 			t.Fatalf("%+v, %v", a, err)
 		}
 		administered(t)
-		var old, heir int
-		if _, err := fmt.Sscanf(a.Text, "urbd %s (pid %d) handed over to urbd %s (pid %d)", new(string), &old, new(string), &heir); err != nil {
+		var old, next int
+		if _, err := fmt.Sscanf(a.Text, "urbd %s (pid %d) handed over to urbd %s (pid %d)", new(string), &old, new(string), &next); err != nil {
 			t.Fatal(a.Text, err)
 		}
 		if _, err := d.Process.Wait(); err != nil {
 			t.Error(err)
 		}
-		if d.Process, err = os.FindProcess(heir); err != nil {
+		if d.Process, err = os.FindProcess(next); err != nil {
 			t.Fatal(err)
 		}
 	}

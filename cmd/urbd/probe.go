@@ -103,7 +103,7 @@ func openProbes(runDir string, node interface{ Ready() error }) (*probes, error)
 func (p *probes) answer(c net.Conn) {
 	defer c.Close()
 	var question string
-	if c.SetReadDeadline(time.Now().Add(orderPatience)) != nil || jsonform.NewReader(c).Read(&question) != nil {
+	if c.SetReadDeadline(time.Now().Add(requestTimeout)) != nil || jsonform.NewReader(c).Read(&question) != nil {
 		return
 	}
 	var a answer
@@ -120,7 +120,7 @@ func (p *probes) answer(c net.Conn) {
 }
 
 // noteTimeout is how long a stopping daemon waits for its engines to report their connections.
-const notePatience = 2 * time.Second
+const noteTimeout = 2 * time.Second
 
 // close stops answering probes.
 func (p *probes) close() {
@@ -143,6 +143,6 @@ func (p *probes) noteConnections() {
 	}()
 	select {
 	case <-noted:
-	case <-time.After(notePatience):
+	case <-time.After(noteTimeout):
 	}
 }

@@ -35,9 +35,9 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 		"a hung disk, by force":   {resources{hung: errors.New("r0 hangs")}, true, ""},
 	} {
 		d := testDaemon(t)
-		var x *door
+		var x *upgradeServer
 		opened := make(chan struct{})
-		x, err := openDoor(d, func() { <-opened; go x.close().succeed(nil) }, &c.node)
+		x, err := listenForUpgrades(d, func() { <-opened; go x.close().takeOver(nil) }, &c.node)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,8 +46,8 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 		if err != nil || (a.Err == "") != (c.refused == "") || !strings.Contains(a.Err, c.refused) || a.Err != "" && !strings.Contains(a.Err, "--force") {
 			t.Errorf("%s: %+v, %v", name, a, err)
 		}
-		if heir := x.close(); heir != nil {
-			_ = heir.end()
+		if next := x.close(); next != nil {
+			_ = next.end()
 		}
 	}
 }

@@ -19,12 +19,12 @@ import (
 const (
 	stopNoticeEnv = "URBD_STOP_NOTICE" // The path of that file.
 	// shutdownTimeout is below the 60 seconds after which the chart has the daemon killed.
-	shutdownPatience = 55 * time.Second
+	shutdownTimeout = 55 * time.Second
 )
 
 // outlastPrimaries returns a context that ends with signaled. If the machine goes down, it ends only when this node is
 // Primary of no resource any more.
-func outlastPrimaries(signaled context.Context, look func() []control.Resource, log zerolog.Logger) (context.Context, context.CancelFunc) {
+func outlastPrimaries(signaled context.Context, snapshot func() []control.Resource, log zerolog.Logger) (context.Context, context.CancelFunc) {
 	notice := os.Getenv(stopNoticeEnv)
 	if notice == "" {
 		return context.WithCancel(signaled)
@@ -36,9 +36,9 @@ func outlastPrimaries(signaled context.Context, look func() []control.Resource, 
 			return
 		}
 		log.Info().Msg("no successor is announced: serving until this node is Secondary")
-		defer time.AfterFunc(shutdownPatience, stop).Stop() // A resource may not answer.
+		defer time.AfterFunc(shutdownTimeout, stop).Stop() // A resource may not answer.
 		isPrimary := func(r control.Resource) bool { return r.Info.Role == genl.RolePrimary }
-		for ctx.Err() == nil && slices.ContainsFunc(look(), isPrimary) {
+		for ctx.Err() == nil && slices.ContainsFunc(snapshot(), isPrimary) {
 			_ = pause.For(ctx, 100*time.Millisecond)
 		}
 	})

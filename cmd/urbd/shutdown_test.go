@@ -24,7 +24,7 @@ func TestTheDaemonOutlastsItsPrimariesAtAShutdown(t *testing.T) {
 		{"a replacement", exists, time.Hour, 0},
 		{"a Secondary", missing, 0, 0},
 		{"a Primary", missing, 3 * time.Second, 3 * time.Second},
-		{"a Primary that stays", missing, time.Hour, shutdownPatience},
+		{"a Primary that stays", missing, time.Hour, shutdownTimeout},
 	} {
 		t.Setenv(stopNoticeEnv, c.notice)
 		synctest.Test(t, func(t *testing.T) {

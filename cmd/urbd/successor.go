@@ -36,9 +36,9 @@ const takeOver = "take-over"
 // These are the successor's timeouts: to get ready while the old daemon serves, to serve while I/O waits, and within
 // that, to recover the block devices.
 const (
-	readyPatience  = 30 * time.Second
-	servePatience  = 20 * time.Second
-	devicePatience = 10 * time.Second
+	readyTimeout  = 30 * time.Second
+	serveTimeout  = 20 * time.Second
+	deviceTimeout = 10 * time.Second
 )
 
 // hello is what a successor says when it is ready. It learns the level of its predecessor from that daemon's facts.
@@ -53,8 +53,8 @@ func ownHello() hello {
 }
 
 // goAhead tells the successor what it may take over: the resources of one batch, or all the rest if Turn is empty.
-type word struct {
-	Turn []string `json:"Turn,omitempty"`
+type goAhead struct {
+	Batch []string `json:"Turn,omitempty"`
 }
 
 type done struct {
@@ -83,14 +83,14 @@ func startSuccessor(d *daemon, program string) (*successor, error) {
 		return nil, fmt.Errorf("socketpair: %w", err)
 	}
 	ours, theirs := os.NewFile(uintptr(fds[0]), "successor"), os.NewFile(uintptr(fds[1]), "daemon")
-	s := &successor{d: d, peer: newLine(ours), cmd: exec.Command(program, append([]string{takeOver}, d.o.args()...)...)}
+	s := &successor{d: d, peer: newHandoverConn(ours), cmd: exec.Command(program, append([]string{takeOver}, d.o.args()...)...)}
 	s.cmd.Stdout, s.cmd.Stderr, s.cmd.ExtraFiles = os.Stdout, os.Stderr, []*os.File{theirs}
 	err = s.cmd.Start()
 	_ = theirs.Close() // The child has its own descriptor.
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("it does not start: %w", err), ours.Close())
 	}
-	if err := s.peer.hear(&s.hello, readyPatience); err != nil {
+	if err := s.peer.receive(&s.hello, readyTimeout); err != nil {
 		return nil, s.notReady(err)
 	}
 	if err := s.fits(); err != nil {
@@ -105,7 +105,7 @@ func (s *successor) notReady(why error) error {
 	_ = s.end() // Afterwards ProcessState says how the process has ended.
 	switch {
 	case errors.Is(why, os.ErrDeadlineExceeded):
-		return fmt.Errorf("it did not say within %v that it is ready, and was killed: is it urbd?", readyPatience)
+		return fmt.Errorf("it did not say within %v that it is ready, and was killed: is it urbd?", readyTimeout)
 	case isEOF(why):
 		return fmt.Errorf("it ended (%v) before it was ready: it is not urbd, or far too old, or the daemon's log says what is wrong", s.cmd.ProcessState)
 	}
@@ -137,7 +137,7 @@ func (s *successor) begin() {
 
 // takeOver lets the successor take over, after this daemon has closed everything. closing is the error of that.
 // takeOver returns false if the successor has failed, and this daemon has to serve again.
-func (s *successor) succeed(closing error) bool {
+func (s *successor) takeOver(closing error) bool {
 	if closing != nil {
 		s.d.log.Error().Err(closing).Msg("what is handed over was not closed in order")
 	}
@@ -148,7 +148,7 @@ func (s *successor) succeed(closing error) bool {
 		err = s.letGo()
 	}
 	if err == nil {
-		err = s.hearDone(&is)
+		err = s.awaitDone(&is)
 	}
 	if err != nil && mayReturn {
 		s.failed = fmt.Errorf("urbd %s failed (%w) and was taken out again after %v: urbd %s serves on; the daemon's log says more",
@@ -165,8 +165,8 @@ func (s *successor) succeed(closing error) bool {
 func (s *successor) reportFailure() { s.verdict <- answer{Err: s.failed.Error()} }
 
 // awaitDone waits until the successor serves what it was given.
-func (s *successor) hearDone(is *done) error {
-	if err := s.peer.hear(is, servePatience); err != nil || is.Err == "" {
+func (s *successor) awaitDone(is *done) error {
+	if err := s.peer.receive(is, serveTimeout); err != nil || is.Err == "" {
 		return err
 	}
 	return errors.New(is.Err)
@@ -175,9 +175,9 @@ func (s *successor) hearDone(is *done) error {
 // letGo tells the successor to take over all the rest, and passes the admin port to it.
 func (s *successor) letGo() error {
 	if s.d.port != nil {
-		return s.peer.give(word{}, s.d.port)
+		return s.peer.sendWithFile(goAhead{}, s.d.port)
 	}
-	return s.peer.say(word{})
+	return s.peer.send(goAhead{})
 }
 
 // handedOver tells the log, systemd and the client which process is the daemon now.
@@ -215,29 +215,29 @@ func runSuccessor(o options) error {
 	}
 	_ = shareMounts() // This has to come while fd still survives an exec. newDaemon logs a failure.
 	unix.CloseOnExec(fd)
-	p := &predecessor{newLine(os.NewFile(fd, "predecessor"))}
+	p := &predecessor{newHandoverConn(os.NewFile(fd, "predecessor"))}
 	err := client.CheckLevel()
 	if err == nil {
 		err = run(o, p)
 	}
 	if err != nil {
-		_ = p.say(done{Err: err.Error()}) // The predecessor may have gone, or may have given up on us already.
+		_ = p.send(done{Err: err.Error()}) // The predecessor may have gone, or may have given up on us already.
 	}
 	return err
 }
 
 // await sends the hello, and takes over the resources of each batch until the predecessor has closed everything. It
 // returns the admin socket, if the predecessor has it.
-func (p *predecessor) await(ctx context.Context, n heirOfTurns, log zerolog.Logger) (port *os.File, err error) {
-	if err := p.say(ownHello()); err != nil {
+func (p *predecessor) await(ctx context.Context, n batchReceiver, log zerolog.Logger) (port *os.File, err error) {
+	if err := p.send(ownHello()); err != nil {
 		return nil, err
 	}
 	for {
-		var given word
-		port, err := p.take(&given, time.Second)
+		var given goAhead
+		port, err := p.receiveWithFile(&given, time.Second)
 		switch {
-		case err == nil && len(given.Turn) > 0:
-			p.takeTurn(ctx, n, given.Turn, log)
+		case err == nil && len(given.Batch) > 0:
+			p.takeBatch(ctx, n, given.Batch, log)
 		case err == nil:
 			return port, nil
 		case ctx.Err() != nil:
@@ -250,6 +250,6 @@ func (p *predecessor) await(ctx context.Context, n heirOfTurns, log zerolog.Logg
 
 // relieve tells the predecessor that this daemon serves, once the block devices are back.
 func (p *predecessor) relieve(ctx context.Context, n *node.Node) {
-	_ = p.say(settle(ctx, n, devicePatience)) // If the predecessor has gone, this process is the daemon all the same.
+	_ = p.send(settle(ctx, n, deviceTimeout)) // If the predecessor has gone, this process is the daemon all the same.
 	_ = p.conn.Close()
 }

@@ -24,7 +24,7 @@ import (
 const restartPause = time.Second
 
 // lastDaemonTimeout is how long the killed daemon of the previous container may take to be gone.
-const lastDaemonPatience = 10 * time.Second
+const lastDaemonTimeout = 10 * time.Second
 
 // supervisor is the state of "urbd supervise".
 type supervisor struct {
@@ -62,7 +62,7 @@ func (s *supervisor) run() (code int, err error) {
 	defer socket.Close()
 	notices := make(chan string)
 	go readNotices(socket, notices)
-	for end := time.Now().Add(lastDaemonPatience); s.locked().Type != unix.F_UNLCK && time.Now().Before(end) && len(signals) == 0; {
+	for end := time.Now().Add(lastDaemonTimeout); s.locked().Type != unix.F_UNLCK && time.Now().Before(end) && len(signals) == 0; {
 		time.Sleep(50 * time.Millisecond)
 	}
 	if err := s.start(); err != nil {
@@ -78,7 +78,7 @@ func (s *supervisor) run() (code int, err error) {
 			s.stopping = true
 			_ = unix.Kill(s.daemon, unix.SIGTERM) // If it has ended, SIGCHLD comes.
 		case text := <-notices:
-			s.hear(text)
+			s.handleNotice(text)
 		case <-again:
 			if pid := s.survivor(); pid != 0 {
 				s.follow(pid)
@@ -157,7 +157,7 @@ func (s *supervisor) start() error {
 	return nil
 }
 
-func (s *supervisor) hear(notice string) {
+func (s *supervisor) handleNotice(notice string) {
 	for line := range strings.SplitSeq(notice, "\n") {
 		if text, ok := strings.CutPrefix(line, "MAINPID="); ok {
 			if pid, err := strconv.Atoi(text); err == nil && pid > 1 {

@@ -44,7 +44,7 @@ Options:
 `
 
 // upgradeRequest is what "urbd upgrade" sends to the daemon.
-type order struct {
+type upgradeRequest struct {
 	Program string `json:"Program"`
 	// They identify the program's file, because the daemon may see other mounts.
 	Dev   uint64 `json:"Dev"`
@@ -103,12 +103,12 @@ func ask(runDir, program string, force bool) (a answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: doorPath(runDir), Net: "unix"})
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: upgradeSocketPath(runDir), Net: "unix"})
 	if err != nil {
 		return a, fmt.Errorf("no urbd that can hand over runs here (%w): if none runs, systemctl start urbd; otherwise systemctl restart urbd", err)
 	}
 	defer conn.Close()
-	if err := sendOrder(conn, order{program, st.Dev, st.Ino, force}); err != nil {
+	if err := sendUpgradeRequest(conn, upgradeRequest{program, st.Dev, st.Ino, force}); err != nil {
 		return a, fmt.Errorf("ask the daemon: %w", err)
 	}
 	if err := jsonform.NewReader(conn).Read(&a); err != nil {
@@ -129,7 +129,7 @@ func statProgram(path string) (*unix.Stat_t, error) {
 	return &st, nil
 }
 
-func doorPath(runDir string) string { return filepath.Join(runDir, "upgrade.sock") }
+func upgradeSocketPath(runDir string) string { return filepath.Join(runDir, "upgrade.sock") }
 
 // served is what an upgrade has to know of the resources: a node.Node.
 type served interface {
@@ -141,7 +141,7 @@ type served interface {
 }
 
 // upgradeServer accepts the requests of "urbd upgrade" on a socket that only root may use.
-type door struct {
+type upgradeServer struct {
 	d      *daemon
 	listen *net.UnixListener
 	stop   func() // It ends the daemon's term.
@@ -150,13 +150,13 @@ type door struct {
 	one  sync.Mutex // It allows one upgrade at a time.
 	mu   sync.Mutex
 	shut bool
-	heir *successor
+	next *successor
 }
 
 // listenForUpgrades listens, and replaces the socket of a previous daemon.
-func openDoor(d *daemon, stop func(), n served) (*door, error) {
-	x := &door{d: d, stop: stop, node: n}
-	path := doorPath(d.o.runDir)
+func listenForUpgrades(d *daemon, stop func(), n served) (*upgradeServer, error) {
+	x := &upgradeServer{d: d, stop: stop, node: n}
+	path := upgradeSocketPath(d.o.runDir)
 	_ = os.Remove(path) // If this fails, the next line says so.
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
@@ -171,27 +171,27 @@ func openDoor(d *daemon, stop func(), n served) (*door, error) {
 	return x, nil
 }
 
-func (x *door) run() {
+func (x *upgradeServer) run() {
 	for {
 		c, err := x.listen.AcceptUnix()
 		if err != nil {
 			return // The listener was closed.
 		}
-		go x.visitor(c)
+		go x.serveClient(c)
 	}
 }
 
 // serveClient reads one request and answers it.
-func (x *door) visitor(c *net.UnixConn) {
+func (x *upgradeServer) serveClient(c *net.UnixConn) {
 	defer c.Close()
-	o, err := receiveOrder(c)
+	o, err := receiveUpgradeRequest(c)
 	if err != nil {
 		_ = jsonform.Write(c, answer{Err: err.Error()}) // The client may have gone.
 		return
 	}
 	told := make(chan struct{})
 	defer close(told)
-	a := x.obey(&o, told)
+	a := x.runUpgrade(&o, told)
 	if a.Err != "" {
 		x.d.log.Error().EmbedObject(logbook.Note).Str("program", o.Program).Str("why", a.Err).Msg("no upgrade")
 	}
@@ -200,7 +200,7 @@ func (x *door) visitor(c *net.UnixConn) {
 
 // runUpgrade starts a successor, and ends the daemon's term when that is ready. told is closed when the client has been
 // answered.
-func (x *door) obey(o *order, told <-chan struct{}) answer {
+func (x *upgradeServer) runUpgrade(o *upgradeRequest, told <-chan struct{}) answer {
 	if !x.one.TryLock() {
 		return answer{Err: "another upgrade is under way"}
 	}
@@ -209,7 +209,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	if err != nil || st.Dev != o.Dev || st.Ino != o.Ino {
 		return answer{Err: "the daemon, which is in another mount namespace than you, does not see this file: put the program where both see it, or systemctl restart urbd"}
 	}
-	if err := awaitNoLifeline(x.node.Snapshot); err != nil {
+	if err := awaitNoDependentPrimary(x.node.Snapshot); err != nil {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
 	if err := x.keepsServing(o); err != nil {
@@ -226,7 +226,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	}
 	verdict := make(chan answer, 1)
 	s.verdict, s.told = verdict, told
-	if !x.bequeath(s) {
+	if !x.setSuccessor(s) {
 		return answer{Err: errors.Join(errors.New("the daemon is stopping"), s.end()).Error()}
 	}
 	x.stop()
@@ -235,7 +235,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 
 // keepsConnections refuses a successor that is ready if connections would stay down after it has
 // taken over. This is checked last, so that the verdict is fresh.
-func (x *door) keepsConnections(o *order) error {
+func (x *upgradeServer) keepsConnections(o *upgradeRequest) error {
 	why := x.node.Reconnectable()
 	if why != nil && o.Force {
 		x.d.log.Warn().Err(why).Msg("upgrade --force: these connections may stay down")
@@ -245,7 +245,7 @@ func (x *door) keepsConnections(o *order) error {
 }
 
 // keepsServing refuses an upgrade after which I/O would wait, for a vote to be stored, a disk that hangs, or a resync.
-func (x *door) keepsServing(o *order) error {
+func (x *upgradeServer) keepsServing(o *upgradeRequest) error {
 	why := errors.Join(x.node.CheckVoteStore(), x.node.CheckHungDisks(), x.node.CheckSlowWrites())
 	switch {
 	case why == nil:
@@ -257,22 +257,22 @@ func (x *door) keepsServing(o *order) error {
 	return fmt.Errorf("%w. I/O would wait after the upgrade. Fix that, and repeat the command. 'urbd upgrade --force' goes on all the same", why)
 }
 
-func (x *door) bequeath(s *successor) bool {
+func (x *upgradeServer) setSuccessor(s *successor) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.shut {
-		x.heir = s
+		x.next = s
 	}
 	return !x.shut
 }
 
 // close stops accepting upgrades. It returns the successor that is ready, or nil.
-func (x *door) close() *successor {
+func (x *upgradeServer) close() *successor {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.shut = true
 	if x.listen != nil {
 		_ = x.listen.Close()
 	}
-	return x.heir
+	return x.next
 }

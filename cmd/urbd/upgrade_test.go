@@ -38,28 +38,28 @@ func TestMain(m *testing.M) {
 
 // play is the life of a successor up to its death or an answer.
 func play(kind string) {
-	p := &predecessor{newLine(os.NewFile(3, "predecessor"))}
+	p := &predecessor{newHandoverConn(os.NewFile(3, "predecessor"))}
 	is := ownHello()
 	switch kind {
 	case "talks nonsense":
 		_, _ = p.conn.WriteString("hello\n")
 	case "too new":
-		_ = p.say(hello{Version: "next", Level: release.Newest + 1})
+		_ = p.send(hello{Version: "next", Level: release.Newest + 1})
 	case "cannot":
-		_ = p.say(done{Err: "it has no legs"})
+		_ = p.send(done{Err: "it has no legs"})
 	case "is 0.5":
 		_, _ = p.conn.WriteString(`{"Version":"0.5","Formats":[1],"Votes":true,"Encrypts":true,"Turns":true}` + "\n")
 	case "dies", "fails", "serves":
-		_ = p.say(is)
-		var word struct{}
-		if p.hear(&word, 10*time.Second) != nil || kind == "dies" {
+		_ = p.send(is)
+		var goAhead struct{}
+		if p.receive(&goAhead, 10*time.Second) != nil || kind == "dies" {
 			os.Exit(4)
 		}
 		if kind == "fails" {
-			_ = p.say(done{Err: "it has no arms"})
+			_ = p.send(done{Err: "it has no arms"})
 			break
 		}
-		_ = p.say(done{Waits: "nothing"})
+		_ = p.send(done{Waits: "nothing"})
 		os.Exit(0)
 	case "is silent": // and ends
 	}
@@ -105,7 +105,7 @@ func TestSuccession(t *testing.T) {
 		close(told)
 		s.verdict, s.told = verdict, told
 		s.begin()
-		if is := s.succeed(nil); is != (want == "") {
+		if is := s.takeOver(nil); is != (want == "") {
 			t.Fatalf("%s: succeeds: %v", kind, is)
 		}
 		if want != "" {
@@ -133,7 +133,7 @@ func TestSuccessorOfAStuckDaemonFails(t *testing.T) {
 	verdict, told := make(chan answer, 1), make(chan struct{})
 	close(told)
 	s.verdict, s.told = verdict, told
-	s.succeed(node.ErrStuck)
+	s.takeOver(node.ErrStuck)
 	_ = s.end()
 	if a := <-verdict; !strings.Contains(a.Waits, "it has no arms") {
 		t.Errorf("the command is told %+v", a)
@@ -141,9 +141,9 @@ func TestSuccessorOfAStuckDaemonFails(t *testing.T) {
 }
 
 // The door knows whom it lets in, and answers who comes too late.
-func TestDoor(t *testing.T) {
+func TestUpgradeServer(t *testing.T) {
 	d := testDaemon(t)
-	x, err := openDoor(d, func() {}, &resources{})
+	x, err := listenForUpgrades(d, func() {}, &resources{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,10 +151,10 @@ func TestDoor(t *testing.T) {
 	if a, err := ask(d.o.runDir, os.Args[0], false); err != nil || !strings.Contains(a.Err, "it has no legs") || !strings.Contains(a.Err, "serves on") {
 		t.Errorf("%+v, %v", a, err)
 	}
-	if a := x.obey(&order{Program: os.Args[0], Ino: 1}, nil); !strings.Contains(a.Err, "does not see this file") {
+	if a := x.runUpgrade(&upgradeRequest{Program: os.Args[0], Ino: 1}, nil); !strings.Contains(a.Err, "does not see this file") {
 		t.Errorf("another file of that name: %+v", a)
 	}
-	if st, err := os.Stat(doorPath(d.o.runDir)); err != nil || st.Mode().Perm() != 0o600 {
+	if st, err := os.Stat(upgradeSocketPath(d.o.runDir)); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", st, err)
 	}
 	if x.close() != nil {

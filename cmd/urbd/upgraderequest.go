@@ -15,11 +15,11 @@ import (
 // This file carries the request of "urbd upgrade" to the daemon, together with a proof of the sender's rights.
 
 // requestTimeout is how long the daemon waits for the request of a process that has connected.
-const orderPatience = 30 * time.Second
+const requestTimeout = 30 * time.Second
 
 // sendUpgradeRequest sends a request with the proof that this process has CAP_NET_ADMIN. Without that capability it
 // sends the request alone, and the daemon says why it refuses.
-func sendOrder(c *net.UnixConn, o order) error {
+func sendUpgradeRequest(c *net.UnixConn, o upgradeRequest) error {
 	text, err := jsonform.Marshal(o)
 	if err != nil {
 		return err
@@ -34,8 +34,8 @@ func sendOrder(c *net.UnixConn, o order) error {
 }
 
 // receiveUpgradeRequest reads a request, and refuses it unless the sender is root with CAP_NET_ADMIN.
-func receiveOrder(c *net.UnixConn) (o order, err error) {
-	if err := c.SetReadDeadline(time.Now().Add(orderPatience)); err != nil {
+func receiveUpgradeRequest(c *net.UnixConn) (o upgradeRequest, err error) {
+	if err := c.SetReadDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return o, err
 	}
 	text, rights := make([]byte, 32<<10), make([]byte, unix.CmsgSpace(4))

@@ -9,9 +9,9 @@ import (
 
 	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/cli/refusal"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -290,7 +290,7 @@ func (c *call) inUse() bool {
 	return err == nil
 }
 
-func (c *call) minorFile() string { return kept.Minor.Path(c.runDir, c.minor) }
+func (c *call) minorFile() string { return statefile.Minor.Path(c.runDir, c.minor) }
 
 // adviseDown says how to free a minor that is in use. The daemon's file for the minor holds
 // the name of the resource, unless an earlier release wrote the file.
@@ -305,8 +305,8 @@ func (c *call) adviseDown() string {
 	return fmt.Sprintf("Its resource is up: take it down first, or detach this disk with 'urbdadm detach minor-%d'.", c.minor)
 }
 
-func (c *call) place() mdfile.Place {
-	p := mdfile.Place{Device: c.dev, Placement: c.placement, Capacity: c.dev.size}
+func (c *call) place() mdfile.Location {
+	p := mdfile.Location{Device: c.dev, Placement: c.placement, Capacity: c.dev.size}
 	if c.opt.dryRun {
 		p.Device = dryRun{c.dev}
 	}
@@ -316,7 +316,7 @@ func (c *call) place() mdfile.Place {
 // load opens the meta data in the version that the command line names. A command
 // that changes something moves those of a device that has grown to its end first.
 func (c *call) load() (*mdfile.File, error) {
-	f, err := c.sure()
+	f, err := c.findOwn()
 	if err != nil {
 		return nil, err
 	}

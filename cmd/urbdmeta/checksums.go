@@ -14,16 +14,16 @@ import (
 
 // This file decides whether create-md gives a disk checksums.
 
-func (c *call) canHaveSums() bool {
+func (c *call) canHaveChecksums() bool {
 	return c.isInternal() && c.version == md.V09
 }
 
-// checkSumsPossible refuses --checksums where it cannot be obeyed.
-func (c *call) checkSumsPossible() error {
+// checkChecksumsPossible refuses --checksums where it cannot be obeyed.
+func (c *call) checkChecksumsPossible() error {
 	switch {
 	case c.opt.checksums && c.opt.noChecksums:
 		return fail(exitBadInput, refusal.Because("--checksums does not go with --no-checksums").Then("Leave one of them out."))
-	case c.opt.checksums && !c.canHaveSums():
+	case c.opt.checksums && !c.canHaveChecksums():
 		return fail(exitBadInput, refusal.Because("only a disk with internal meta data of the format v09 can have checksums").
 			Then("Leave --checksums out, or write 'meta-disk internal;' in the configuration."))
 	}
@@ -32,24 +32,24 @@ func (c *call) checkSumsPossible() error {
 
 // formerUse is what a disk tells of the volume that it has had.
 type formerUse struct {
-	size        unit.Sector // It is 0 if that is not known.
-	limit       unit.Sector // Without a size: checksums began here, so no data lie beyond. It may be 0.
-	wantedSums  bool
-	hasDeclined bool
+	size            unit.Sector // It is 0 if that is not known.
+	limit           unit.Sector // Without a size: checksums began here, so no data lie beyond. It may be 0.
+	wantedChecksums bool
+	hasDeclined     bool
 }
 
 // formerUseOf reads the former use from the old meta data. If old is nil, a label of checksums may have outlasted them.
-func formerUseOf(old *mdfile.File, place mdfile.Place, fresh md.Superblock) (formerUse, error) {
+func formerUseOf(old *mdfile.File, place mdfile.Location, fresh md.Superblock) (formerUse, error) {
 	if old == nil {
 		l, err := fresh.CheckPlace(place.Placement, place.Capacity)
 		if err != nil {
 			return formerUse{}, err
 		}
-		old = &mdfile.File{Place: place, Super: fresh, Layout: l}
+		old = &mdfile.File{Location: place, Super: fresh, Layout: l}
 	}
 	size := old.Super.EffectiveSize
-	was := formerUse{size: size, wantedSums: old.WantsSums(size), hasDeclined: size != 0 && old.Super.Seal == md.SealDeclined}
-	if area, ok := mdfile.SumsArea(md.V09, old.Layout, mdfile.Needs{}); ok && size == 0 && was.wantedSums && old.Super.Seal != md.SealWanted {
+	was := formerUse{size: size, wantedChecksums: old.WantsChecksums(size), hasDeclined: size != 0 && old.Super.ChecksumEpoch == md.ChecksumsDeclined}
+	if area, ok := mdfile.ChecksumsArea(md.V09, old.Layout, mdfile.Needs{}); ok && size == 0 && was.wantedChecksums && old.Super.ChecksumEpoch != md.ChecksumsWanted {
 		was.limit = unit.SectorsOf(area.Start)
 	}
 	return was, nil
@@ -58,8 +58,8 @@ func formerUseOf(old *mdfile.File, place mdfile.Place, fresh md.Superblock) (for
 // createWithChecksumsIfDue writes fresh meta data in the place of old, which may be nil. Data that the disk seems to
 // hold keep all their room, so the disk may have to go without checksums. The stored checksums never stay, because
 // create-md is also the way on after a disk was written directly.
-func (c *call) createWithSumsIfDue(place mdfile.Place, sb md.Superblock, old *mdfile.File) (*mdfile.File, error) {
-	if !c.canHaveSums() {
+func (c *call) createWithChecksumsIfDue(place mdfile.Location, sb md.Superblock, old *mdfile.File) (*mdfile.File, error) {
+	if !c.canHaveChecksums() {
 		return mdfile.Create(place, sb)
 	}
 	was, err := formerUseOf(old, place, sb)
@@ -68,9 +68,9 @@ func (c *call) createWithSumsIfDue(place mdfile.Place, sb md.Superblock, old *md
 		return nil, err
 	case c.opt.checksums:
 	case c.opt.noChecksums, was.hasDeclined:
-		sb.Seal = md.SealDeclined
+		sb.ChecksumEpoch = md.ChecksumsDeclined
 		return mdfile.Create(place, sb)
-	case !was.wantedSums && c.actsAsDRBDMeta():
+	case !was.wantedChecksums && c.actsAsDRBDMeta():
 		return mdfile.Create(place, sb)
 	}
 	found, hasData, err := signature.Read(c.dev, c.dev.size)
@@ -88,8 +88,8 @@ func (c *call) createWithSumsIfDue(place mdfile.Place, sb md.Superblock, old *md
 		needs = max(needs, was.size.Bytes())
 	}
 	isBlank := !hasData && was.size == 0 && sb.Flags&md.Consistent == 0
-	f, err := mdfile.CreateWithSums(place, sb, unit.SectorsOf(needs), isBlank, rand.Uint64())
-	if err == nil && f.Super.Seal == md.SealWanted {
+	f, err := mdfile.CreateWithChecksums(place, sb, unit.SectorsOf(needs), isBlank, rand.Uint64())
+	if err == nil && f.Super.ChecksumEpoch == md.ChecksumsWanted {
 		fmt.Fprintf(c.stderr, "%s may have data in the room that checksums need. It gets them when it has grown, or when its volume turns out to be smaller.\n", c.device)
 	}
 	return f, err

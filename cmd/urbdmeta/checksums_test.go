@@ -12,24 +12,24 @@ import (
 )
 
 func TestWhichDisksGetChecksums(t *testing.T) {
-	const drawn = md.Seal(1 << 63)
+	const drawn = md.ChecksumEpoch(1 << 63)
 	// Each step is a command, or "data" that fill the volume or the disk, or an "attach" that agrees on the size.
-	for steps, want := range map[string]md.Seal{
+	for steps, want := range map[string]md.ChecksumEpoch{
 		"urbdmeta":                                              drawn,
-		"drbdmeta":                                              md.NoSeal,
-		"drbdadm":                                               md.NoSeal,
+		"drbdmeta":                                              md.NoChecksumEpoch,
+		"drbdadm":                                               md.NoChecksumEpoch,
 		"drbdmeta --checksums":                                  drawn,
-		"urbdmeta --no-checksums":                               md.SealDeclined,
-		"data, urbdmeta":                                        md.SealWanted,
-		"drbdmeta, data, urbdmeta":                              md.SealWanted,
-		"drbdmeta, attach, urbdmeta":                            md.SealWanted,
+		"urbdmeta --no-checksums":                               md.ChecksumsDeclined,
+		"data, urbdmeta":                                        md.ChecksumsWanted,
+		"drbdmeta, data, urbdmeta":                              md.ChecksumsWanted,
+		"drbdmeta, attach, urbdmeta":                            md.ChecksumsWanted,
 		"urbdmeta, data, urbdmeta":                              drawn,
 		"urbdmeta, attach, data, urbdmeta":                      drawn,
 		"urbdmeta, attach, data, drbdmeta":                      drawn,
 		"urbdmeta, attach, data, wipe, urbdmeta":                drawn,
-		"urbdmeta, attach, data, urbdmeta --al-stripes=2":       md.SealWanted,
-		"urbdmeta, attach, urbdmeta --no-checksums":             md.SealDeclined,
-		"urbdmeta --no-checksums, attach, urbdmeta":             md.SealDeclined,
+		"urbdmeta, attach, data, urbdmeta --al-stripes=2":       md.ChecksumsWanted,
+		"urbdmeta, attach, urbdmeta --no-checksums":             md.ChecksumsDeclined,
+		"urbdmeta --no-checksums, attach, urbdmeta":             md.ChecksumsDeclined,
 		"urbdmeta --no-checksums, attach, urbdmeta --checksums": drawn,
 	} {
 		t.Run(steps, func(t *testing.T) {
@@ -66,14 +66,14 @@ func TestWhichDisksGetChecksums(t *testing.T) {
 						t.Fatal(said.String())
 					}
 					on(t, name, md.Internal, func(f *mdfile.File) {
-						if plan := f.StoredSums(); plan != nil {
+						if plan := f.StoredChecksums(); plan != nil {
 							room = plan.Start
 						}
 					})
 				}
 			}
 			on(t, name, md.Internal, func(f *mdfile.File) {
-				if got := min(f.Super.Seal, drawn); got != want {
+				if got := min(f.Super.ChecksumEpoch, drawn); got != want {
 					t.Errorf("the seal is %x, want %x", got, want)
 				}
 			})

@@ -83,7 +83,7 @@ func (c *call) convertWithNewBitmap(old *mdfile.File, sb md.Superblock, slot int
 	if err != nil {
 		return err
 	}
-	size := ppsize((&mdfile.File{Place: old.Place, Super: sb, Layout: l}).FreshBitmap() >> 10)
+	size := ppsize((&mdfile.File{Location: old.Location, Super: sb, Layout: l}).FreshBitmap() >> 10)
 	if isMarked {
 		fmt.Fprintf(c.stderr, "marking the whole device out-of-sync in the new bitmap (%s)\n", size)
 		return c.finish(old.Rewrite(sb, true))

@@ -289,15 +289,15 @@ func TestApplyALAfterEveryKindOfCrash(t *testing.T) {
 	d.hasMarks(allBlocks, allBlocks)
 }
 
-// dayZeroInDoubt has a stray UUID in the first unused record, none in the last, and one in that of the node itself.
-func dayZeroInDoubt(sb *md.Superblock) {
+// dayZeroAmbiguous has a stray UUID in the first unused record, none in the last, and one in that of the node itself.
+func dayZeroAmbiguous(sb *md.Superblock) {
 	threePeers(sb)
 	sb.Peers[0].BitmapUUID, sb.Peers[1].BitmapUUID = 0xBAD0, 0xBAD0
 	sb.Peers[2].BitmapUUID, sb.Peers[3].BitmapUUID = 0xDA10, 0xDA11
 }
 
 func TestRepairMD(t *testing.T) {
-	d := newDisk(t, "v09", "4", dayZeroInDoubt)
+	d := newDisk(t, "v09", "4", dayZeroAmbiguous)
 	on(t, d.name, md.Internal, func(f *mdfile.File) {
 		_, err := f.Device.WriteAt([]byte{0xc0}, int64(f.Layout.Bitmap)+1171*16+7)
 		d.check(err)
@@ -317,7 +317,7 @@ func TestRepairMD(t *testing.T) {
 }
 
 func TestForgetPeerLeavesDayZero(t *testing.T) {
-	d := newDisk(t, "v09", "4", dayZeroInDoubt)
+	d := newDisk(t, "v09", "4", dayZeroAmbiguous)
 	d.refuses("", "v09 forget-peer --node-id=1", "own node-id")
 	must(t, d.run("", "v09 forget-peer --node-id=7"))
 	if got := d.super().Peers[7]; got != (md.Peer{BitmapUUID: 0xDA10, BitmapIndex: -1}) {

@@ -85,7 +85,7 @@ func (c *call) fresh() (md.Superblock, error) {
 	if err != nil {
 		return sb, c.tooSmall(err)
 	}
-	if err := c.checkSumsPossible(); err != nil {
+	if err := c.checkChecksumsPossible(); err != nil {
 		return sb, err
 	}
 	sb.PeerMaxBioSize = uint32(c.opt.maxBioSize)
@@ -237,7 +237,7 @@ func (c *call) create(sb md.Superblock, old *mdfile.File) error {
 	if progress.total >= largeBitmap {
 		place.Device = progress
 	}
-	f, err := c.createWithSumsIfDue(place, sb, old)
+	f, err := c.createWithChecksumsIfDue(place, sb, old)
 	progress.line.Set("")
 	if err != nil {
 		return err

@@ -45,7 +45,7 @@ func (c *call) find() (*mdfile.File, error) {
 }
 
 // findOwn is find for a command that has to be certain that the meta data belong to this device.
-func (c *call) sure() (*mdfile.File, error) {
+func (c *call) findOwn() (*mdfile.File, error) {
 	f, err := c.find()
 	other, isOther := errors.AsType[*lastknown.UUIDError](err)
 	switch {

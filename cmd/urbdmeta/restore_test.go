@@ -69,7 +69,7 @@ func TestRestoreOverEarlierEnd(t *testing.T) {
 	tool(dump, "restore-md")
 	on(t, name, md.Internal, func(f *mdfile.File) {
 		f.Capacity = uint64(64 * mib)
-		if _, err := mdfile.Open(f.Place); err == nil {
+		if _, err := mdfile.Open(f.Location); err == nil {
 			t.Error("the old superblock is still valid")
 		}
 	})

@@ -13,7 +13,7 @@ import (
 // addSlots gives the meta data as many bitmap slots as the argument says. It does not use
 // load, which would first move the meta data of a device that has grown.
 func (c *call) addSlots() error {
-	f, err := c.sure()
+	f, err := c.findOwn()
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (c *call) addSlots() error {
 			return err
 		}
 	}
-	hadSums := f.Super.Seal.IsDrawn()
+	hadChecksums := f.Super.ChecksumEpoch.IsActive()
 	f, err = f.AddSlots(slots, c.dev.size)
 	if room, ok := errors.AsType[*mdfile.NoRoomError](err); ok {
 		return fail(exitFailed, refusal.Because("%s has no room for %d bitmap slots. Nothing was changed.", c.device, slots).
@@ -53,7 +53,7 @@ func (c *call) addSlots() error {
 	}
 	c.note(f)
 	fmt.Fprintf(c.stdout, "The meta data on %s now have %d bitmap slots instead of %d.\n", c.device, slots, had)
-	if _, fit := mdfile.SumsArea(md.V09, f.Layout, mdfile.Needs{Used: f.Super.EffectiveSize}); hadSums && !fit {
+	if _, fit := mdfile.ChecksumsArea(md.V09, f.Layout, mdfile.Needs{Used: f.Super.EffectiveSize}); hadChecksums && !fit {
 		fmt.Fprintln(c.stdout, "They have taken room from the checksums, so the disk goes without those until it has grown.")
 	}
 	return nil

@@ -138,7 +138,7 @@ func on(t testing.TB, name string, p md.Placement, do func(*mdfile.File)) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	f, err := mdfile.Open(mdfile.Place{Device: d, Placement: p, Capacity: d.size})
+	f, err := mdfile.Open(mdfile.Location{Device: d, Placement: p, Capacity: d.size})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ func hasUnknownFlags(err error) bool {
 // clearUnknownFlags removes the flags of a later version, after a question. It takes meta
 // data of either version, because urbdadm cannot tell the version of those that are refused.
 func (c *call) clearUnknownFlags() error {
-	_, err := c.sure()
+	_, err := c.findOwn()
 	if err == nil {
 		fmt.Fprintln(c.stdout, "The meta data have no unknown flags.")
 		return nil

@@ -50,15 +50,15 @@ func events2(t *tool, c *call) int {
 type events struct {
 	stream
 	*eventPrinter
-	tool      *tool
-	out       *bufio.Writer
-	now, poll bool
-	rcvbuf    int
-	unwatch   func()
-	patience  time.Duration // How long the next daemon is waited for; 0: not at all.
-	ended     time.Time     // When the daemon has ended; zero while one is followed.
-	heirSeen  bool          // The next daemon has answered, but has sent no event yet.
-	quit      atomic.Bool   // asked for on standard input or by a signal
+	tool          *tool
+	out           *bufio.Writer
+	now, poll     bool
+	rcvbuf        int
+	unwatch       func()
+	timeout       time.Duration // How long the next daemon is waited for; 0: not at all.
+	ended         time.Time     // When the daemon has ended; zero while one is followed.
+	successorSeen bool          // The next daemon has answered, but has sent no event yet.
+	quit          atomic.Bool   // asked for on standard input or by a signal
 
 	mu    sync.Mutex // for what follows, and for replacing the client, which other goroutines interrupt
 	again bool       // the state is asked for on standard input
@@ -77,7 +77,7 @@ func newEvents(t *tool, c *call) (*events, error) {
 		e.filter = ""
 	}
 	if err == nil {
-		e.patience, err = heirPatience()
+		e.timeout, err = successorTimeout()
 	}
 	return e, err
 }
@@ -123,7 +123,7 @@ func (e *events) refresh() error {
 	daemon := e.daemon
 	old, err := e.reload()
 	if errors.Is(err, netlink.ErrGone) || err == nil && e.daemon != daemon {
-		err = e.awaitHeir(old)
+		err = e.awaitSuccessor(old)
 	}
 	if err != nil {
 		return err
@@ -172,16 +172,16 @@ func (e *events) step() error {
 	}
 	switch {
 	case errors.Is(err, errNextDaemon) && e.poll:
-		return e.reloadFromHeir()
+		return e.reloadFromSuccessor()
 	case errors.Is(err, errNextDaemon):
-		return e.followHeir()
-	case errors.Is(err, netlink.ErrGone) && !e.poll && e.patience > 0:
+		return e.followSuccessor()
+	case errors.Is(err, netlink.ErrGone) && !e.poll && e.timeout > 0:
 		e.daemonEnded()
 		return nil
 	case timedOut(err):
-		return e.lookForHeir()
+		return e.pollSuccessor()
 	case errors.Is(err, errLost) && !e.ended.IsZero():
-		return e.reloadFromHeir()
+		return e.reloadFromSuccessor()
 	case errors.Is(err, errLost), e.poll && errors.Is(err, netlink.ErrGone):
 		return e.refresh()
 	case errors.Is(err, netlink.ErrInterrupted):

@@ -138,7 +138,7 @@ func noteSize(dir string, minor int, path string, placement md.Placement) error 
 	}
 	note := lastknown.Note{Size: uint64(size), Device: path}
 	if placement == md.Internal || placement == md.FlexInternal {
-		f, err := mdfile.Open(mdfile.Place{Device: disk, Placement: placement, Capacity: note.Size})
+		f, err := mdfile.Open(mdfile.Location{Device: disk, Placement: placement, Capacity: note.Size})
 		if _, ok := errors.AsType[*md.Error](err); ok {
 			return nil
 		}

@@ -34,7 +34,7 @@ func TestNoteFollowsMetaData(t *testing.T) {
 	sb, err := md.New(md.V09, md.DefaultShape(md.Internal, before, 1))
 	check(err)
 	sb.DeviceUUID = 5
-	f, err := mdfile.Create(mdfile.Place{Device: disk, Placement: md.Internal, Capacity: before}, sb)
+	f, err := mdfile.Create(mdfile.Location{Device: disk, Placement: md.Internal, Capacity: before}, sb)
 	check(err)
 	expect(md.Internal, before, 5)
 	check(disk.Truncate(after))

@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/procfs"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -37,7 +37,7 @@ func checkNotRecorded(c *call) error {
 	if runDir == "none" {
 		return nil
 	}
-	dir := kept.Journal.Folder(runDir)
+	dir := statefile.Journal.Folder(runDir)
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

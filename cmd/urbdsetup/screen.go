@@ -24,15 +24,15 @@ type screen struct {
 // lines returns what to show, no more than fit, below a title.
 func (s *screen) lines(title string, all []control.Resource) []string {
 	var troubled, working, well [][]string
-	mending := 0
+	repairing := 0
 	for i := range all {
 		r := &all[i]
-		report := health.Judge(r, health.Context{Node: s.node, Now: time.Now()})
+		report := health.Evaluate(r, health.Context{Node: s.node, Now: time.Now()})
 		switch text := s.resource(r, report.Findings); {
 		case report.NeedsAdministrator():
 			troubled = append(troubled, text)
 		case report.Level != health.OK:
-			mending++
+			repairing++
 			working = append(working, text)
 		case r.IsSyncing():
 			working = append(working, text)
@@ -44,10 +44,10 @@ func (s *screen) lines(title string, all []control.Resource) []string {
 	if n := len(troubled); n > 0 {
 		title += ", " + s.paint.colour(red, fmt.Sprintf("to look at: %d", n))
 	}
-	if mending > 0 {
-		title += fmt.Sprintf(", being repaired: %d", mending)
+	if repairing > 0 {
+		title += fmt.Sprintf(", being repaired: %d", repairing)
 	}
-	if len(troubled)+mending == 0 {
+	if len(troubled)+repairing == 0 {
 		title += ", nothing to do"
 	}
 	out := []string{title, ""}
@@ -91,7 +91,7 @@ func (s *screen) resource(r *control.Resource, wrong []health.Finding) []string 
 	risk := "" // Findings often share theirs.
 	for _, f := range wrong {
 		mark, said := s.paint.colour(red, "!"), []string{f.Reason, f.Risk, f.Next}
-		if f.Mending {
+		if f.SelfHealing {
 			mark, said = "-", []string{f.Reason, f.Doing, f.Risk}
 		}
 		said = slices.DeleteFunc(said, func(text string) bool { return text == risk })

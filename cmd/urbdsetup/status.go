@@ -117,8 +117,8 @@ func (p *statusPrinter) device(d *control.Device, single bool) {
 		w.words(indent, "quorum:"+yesNo(info.HasQuorum))
 	}
 	w.words(indent, "open:"+yesNo(info.IsOpen))
-	if d.Stats.Promise != "" && p.tty {
-		w.words(indent, "promise:"+d.Stats.Promise)
+	if d.Stats.Guarantee != "" && p.tty {
+		w.words(indent, "promise:"+d.Stats.Guarantee)
 	}
 	if d.Stats.Socket != "" && (p.verbose > 0 || p.tty) { // programs that read the text don't know it
 		w.words(indent, "socket:"+d.Stats.Socket)
@@ -132,7 +132,7 @@ func (p *statusPrinter) device(d *control.Device, single bool) {
 	}
 	w.newline()
 	if d.Stats.NoRecord != "" && p.tty {
-		w.words(6, strings.Fields(lackOfRecord(d.Stats.Promise)+d.Stats.NoRecord)...)
+		w.words(6, strings.Fields(lackOfRecord(d.Stats.Guarantee)+d.Stats.NoRecord)...)
 		w.newline()
 	}
 	if info.DiskState == genl.Diskless && d.Stats.LowerBlocked && (p.verbose > 0 || p.tty) {

@@ -101,8 +101,8 @@ func jsonDevice(w io.Writer, d *control.Device) {
 	if s.Socket != "" {
 		fields(w, 6, true, "socket", s.Socket)
 	}
-	if s.Promise != "" {
-		fields(w, 6, true, "promise", s.Promise)
+	if s.Guarantee != "" {
+		fields(w, 6, true, "promise", s.Guarantee)
 	}
 	if s.NoRecord != "" {
 		fields(w, 6, true, "promise-why", s.NoRecord)

@@ -17,12 +17,12 @@ import (
 // again.
 
 const (
-	backPatience = 5 * time.Second       // for the next daemon's roles and quorum
-	heirPause    = 50 * time.Millisecond // no event tells that the admin port was bound
+	recoveryTimeout = 5 * time.Second       // for the next daemon's roles and quorum
+	successorPause  = 50 * time.Millisecond // no event tells that the admin port was bound
 )
 
 // successorTimeout returns how long events2 waits for the next daemon.
-func heirPatience() (time.Duration, error) {
+func successorTimeout() (time.Duration, error) {
 	const name = "URBD_EVENTS_PATIENCE"
 	seconds, err := strconv.ParseUint(cmp.Or(os.Getenv(name), "60"), 10, 32)
 	if err != nil {
@@ -35,7 +35,7 @@ func heirPatience() (time.Duration, error) {
 // the last daemon has said, and all that the next one says.
 func (e *events) daemonEnded() {
 	e.stopWatching()
-	e.ended, e.heirSeen = time.Now(), false
+	e.ended, e.successorSeen = time.Now(), false
 }
 
 func (e *events) stopWatching() {
@@ -48,19 +48,19 @@ func (e *events) waitLimit() time.Duration {
 	if e.ended.IsZero() {
 		return 0
 	}
-	return 4 * heirPause
+	return 4 * successorPause
 }
 
 // pollSuccessor is called while no events come after a daemon's end. The next daemon sends none if it has no resources,
 // and we hear none if it is in another network namespace than the last.
-func (e *events) lookForHeir() error {
+func (e *events) pollSuccessor() error {
 	switch {
-	case e.heirSeen:
-		return e.reloadFromHeir()
-	case time.Since(e.ended) > e.patience:
+	case e.successorSeen:
+		return e.reloadFromSuccessor()
+	case time.Since(e.ended) > e.timeout:
 		return netlink.ErrGone
 	}
-	e.heirSeen = daemonAnswers()
+	e.successorSeen = daemonAnswers()
 	return nil
 }
 
@@ -74,17 +74,17 @@ func daemonAnswers() bool {
 	return client.Dump(genl.NewMessage(genl.CmdGetResources, genl.NoMinor, 0), func(*genl.Message) error { return nil }) == nil
 }
 
-// followHeir goes on with the events of the next daemon. It prints nothing while that daemon rebuilds
+// followSuccessor goes on with the events of the next daemon. It prints nothing while that daemon rebuilds
 // what the last one had, because a Primary would seem to be demoted and its disks detached. Then it
 // prints what is different, and from there on every change.
-func (e *events) followHeir() error {
-	if e.patience == 0 {
+func (e *events) followSuccessor() error {
+	if e.timeout == 0 {
 		return netlink.ErrGone
 	}
 	old := e.model
 	e.stopWatching()
 	e.beginAnew()
-	end := time.Now().Add(backPatience)
+	end := time.Now().Add(recoveryTimeout)
 	for rebuilt := false; !rebuilt && time.Now().Before(end); {
 		d, err := e.next(max(time.Until(end), time.Millisecond))
 		switch {
@@ -95,7 +95,7 @@ func (e *events) followHeir() error {
 		case timedOut(err), errors.Is(err, netlink.ErrInterrupted):
 		case err != nil:
 			e.model = old
-			return e.reloadFromHeir()
+			return e.reloadFromSuccessor()
 		case d.helper != nil:
 			e.helper(d.helper)
 		default:
@@ -106,22 +106,22 @@ func (e *events) followHeir() error {
 	return e.printSince(old)
 }
 
-// reloadFromHeir reads the state of the next daemon, and prints what is different.
-func (e *events) reloadFromHeir() error {
+// reloadFromSuccessor reads the state of the next daemon, and prints what is different.
+func (e *events) reloadFromSuccessor() error {
 	old := e.model
-	if err := e.awaitHeir(old); err != nil {
+	if err := e.awaitSuccessor(old); err != nil {
 		return err
 	}
 	return e.printSince(old)
 }
 
 // awaitSuccessor loads the state of the next daemon, once that has restored the state old, or a timeout has passed.
-func (e *events) awaitHeir(old model) error {
-	if e.patience == 0 {
+func (e *events) awaitSuccessor(old model) error {
+	if e.timeout == 0 {
 		return netlink.ErrGone
 	}
 	e.ended = time.Time{}
-	end := time.Now().Add(e.patience)
+	end := time.Now().Add(e.timeout)
 	for {
 		err := e.redial()
 		if err == nil {
@@ -135,7 +135,7 @@ func (e *events) awaitHeir(old model) error {
 		case time.Now().After(end):
 			return netlink.ErrGone
 		}
-		time.Sleep(heirPause)
+		time.Sleep(successorPause)
 	}
 }
 
@@ -153,7 +153,7 @@ func (e *events) redial() error {
 }
 
 func (e *events) awaitBack(old model) error {
-	for end := time.Now().Add(backPatience); !e.quit.Load(); time.Sleep(heirPause) {
+	for end := time.Now().Add(recoveryTimeout); !e.quit.Load(); time.Sleep(successorPause) {
 		if _, err := e.reload(); err != nil {
 			return err
 		}

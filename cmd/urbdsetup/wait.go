@@ -103,7 +103,7 @@ func waitLimit(name, text string) (time.Duration, error) {
 
 func (w *waiter) run() int {
 	for {
-		open, expired, next := w.look()
+		open, expired, next := w.countWaiting()
 		hopeless := w.tellOfSmallDisks()
 		w.live.Set(w.progress())
 		switch {
@@ -140,7 +140,7 @@ func (w *waiter) run() int {
 
 // countWaiting counts the peer devices that are still waited for and those whose timeout has expired. next is the time
 // until the next timeout, or 0 if there is none.
-func (w *waiter) look() (open, expired int, next time.Duration) {
+func (w *waiter) countWaiting() (open, expired int, next time.Duration) {
 	r := w.model.find(w.filter)
 	if r == nil {
 		return 0, 0, 0

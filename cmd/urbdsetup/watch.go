@@ -36,7 +36,7 @@ func watch(t *tool, c *call) int {
 	sig := make(chan os.Signal, 1)
 	signal.Notify(sig, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGWINCH)
 	keys := make(chan byte)
-	defer quiet(t.in, keys)()
+	defer rawKeys(t.in, keys)()
 	fmt.Fprint(t.out, "\x1b[?1049h\x1b[?25l")       // another screen, no cursor
 	defer fmt.Fprint(t.out, "\x1b[?25h\x1b[?1049l") // and back
 	tick := time.NewTicker(watchInterval)
@@ -63,7 +63,7 @@ func (t *tool) draw(paint painter, name string) {
 	host, _ := os.Hostname()
 	s := &screen{paint: paint, width: width, height: height - 1, node: host}
 	title := fmt.Sprintf("urbd on %s   %s", host, time.Now().Format(time.TimeOnly))
-	all, err := seen(name)
+	all, err := loadState(name)
 	lines := []string{title, "", "The state is not known: " + fmt.Sprint(err)}
 	if err == nil {
 		lines = s.lines(title, all)
@@ -73,7 +73,7 @@ func (t *tool) draw(paint painter, name string) {
 
 // loadState returns the state of a resource, or of all. It dials anew each time, and so finds a daemon that was
 // replaced.
-func seen(name string) (all []control.Resource, err error) {
+func loadState(name string) (all []control.Resource, err error) {
 	loaded, err := client.Examine(name)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func seen(name string) (all []control.Resource, err error) {
 }
 
 // rawKeys passes on keys as they are pressed, and keeps them off the screen until restore is called.
-func quiet(in any, keys chan<- byte) (restore func()) {
+func rawKeys(in any, keys chan<- byte) (restore func()) {
 	f, ok := in.(*os.File)
 	if !ok {
 		return func() {}

@@ -11,22 +11,22 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
-// examinePatience is how long Examine waits. The daemon itself gives up on the thread of a resource
+// examineTimeout is how long Examine waits. The daemon itself gives up on the thread of a resource
 // after 5 s, and monitoring systems give up on their plugins and exporters after 10 s.
-const examinePatience = 9 * time.Second
+const examineTimeout = 9 * time.Second
 
 // ErrSilent says that a daemon runs and has not answered.
 var ErrSilent = errors.New("the daemon runs, but does not answer")
 
 // Examine connects to the daemon and does LoadFacts. It is for programs that monitor the daemon, and therefore must not
 // hang with it: it returns ErrSilent if the daemon is stopped or stuck.
-func Examine(name string) (*Tree, error) { return examineWithin(name, examinePatience) }
+func Examine(name string) (*Tree, error) { return examineWithin(name, examineTimeout) }
 
-func examineWithin(name string, patience time.Duration) (tree *Tree, err error) {
+func examineWithin(name string, timeout time.Duration) (tree *Tree, err error) {
 	client, err := netlink.Dial()
 	if err == nil {
 		defer client.Close()
-		defer time.AfterFunc(patience, client.Interrupt).Stop()
+		defer time.AfterFunc(timeout, client.Interrupt).Stop()
 		tree, err = LoadFacts(client, name)
 	}
 	// EAGAIN says that the daemon has read nothing for so long that its receive buffer is full.

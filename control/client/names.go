@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 )
 
-// namesPatience is how long Names waits. It is short, because the answer only adds a remark to another command.
-const namesPatience = 2 * time.Second
+// namesTimeout is how long Names waits. It is short, because the answer only adds a remark to another command.
+const namesTimeout = 2 * time.Second
 
 // Names connects to the daemon, and returns the names of its resources.
 func Names() (names []string, err error) {
@@ -17,7 +17,7 @@ func Names() (names []string, err error) {
 		return nil, err
 	}
 	defer client.Close()
-	defer time.AfterFunc(namesPatience, client.Interrupt).Stop()
+	defer time.AfterFunc(namesTimeout, client.Interrupt).Stop()
 	t := &Tree{raw: map[rawKey]*genl.Message{}}
 	err = t.dump(client, genl.CmdGetResources, "", func(_ *genl.Message, id genl.CfgContext) error {
 		names = append(names, id.ResourceName)

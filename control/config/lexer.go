@@ -188,13 +188,13 @@ func (l *lexer) scan() token {
 		l.off++
 		return token{kind: tokPunct, text: string(c), pos: pos}
 	default:
-		return token{kind: tokBad, text: l.stranger(), pos: pos}
+		return token{kind: tokBad, text: l.badCharacter(), pos: pos}
 	}
 }
 
 // badCharacter steps over a character that starts no token, and describes it. Such characters often come with text that
 // was copied from a web page.
-func (l *lexer) stranger() string {
+func (l *lexer) badCharacter() string {
 	r, n := utf8.DecodeRuneInString(l.src[l.off:])
 	l.off += n
 	switch {

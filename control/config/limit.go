@@ -16,8 +16,8 @@ import (
 // maxBytes limits a configuration with all that it includes. Ten thousand resources take less than half of it.
 const maxBytes = 64 << 20
 
-// pipePatience is how long a pipe may take to deliver a configuration.
-var pipePatience = 5 * time.Second
+// pipeTimeout is how long a pipe may take to deliver a configuration.
+var pipeTimeout = 5 * time.Second
 
 func tooLarge(name string) *refusal.Error {
 	return refusal.Because("With %s the configuration is larger than %d MiB.", name, maxBytes>>20).
@@ -68,7 +68,7 @@ func readUpToLimit(name string, from io.Reader) ([]byte, error) {
 	return text, err
 }
 
-// readInTime gives a read up after pipePatience. The open of a pipe cannot be interrupted, so its goroutine stays
+// readInTime gives a read up after pipeTimeout. The open of a pipe cannot be interrupted, so its goroutine stays
 // until the pipe ends.
 func readInTime(name string) ([]byte, error) {
 	type result struct {
@@ -83,8 +83,8 @@ func readInTime(name string) ([]byte, error) {
 	select {
 	case r := <-done:
 		return r.text, r.err
-	case <-time.After(pipePatience):
-		return nil, refusal.Because("%s has not ended within %v.", name, pipePatience).
+	case <-time.After(pipeTimeout):
+		return nil, refusal.Because("%s has not ended within %v.", name, pipeTimeout).
 			Then("Name a plain file. '--config-file -' reads from standard input, and waits for as long as that takes.")
 	}
 }

@@ -66,7 +66,7 @@ func TestFilesAreLimitedTogether(t *testing.T) {
 
 // A shell hands a generated configuration over as a pipe. It is read if it ends.
 func TestConfigurationFromAPipe(t *testing.T) {
-	defer func(before time.Duration) { pipePatience = before }(pipePatience)
+	defer func(before time.Duration) { pipeTimeout = before }(pipeTimeout)
 	pipe := makePipe(t, filepath.Join(t.TempDir(), "pipe"))
 	feed := func(text string, endless bool) {
 		f, err := os.OpenFile(pipe, os.O_WRONLY, 0)
@@ -75,7 +75,7 @@ func TestConfigurationFromAPipe(t *testing.T) {
 		}
 		f.Close()
 	}
-	pipePatience = time.Minute
+	pipeTimeout = time.Minute
 	go feed(plainPair, false)
 	if tree, err := Load(Disk{}, pipe, nil, nil); err != nil || len(tree.Resources) != 1 {
 		t.Errorf("A pipe that ends: %v", err)
@@ -86,7 +86,7 @@ func TestConfigurationFromAPipe(t *testing.T) {
 		t.Errorf("A pipe that does not end: %v", err)
 	}
 	<-ended
-	pipePatience = time.Millisecond
+	pipeTimeout = time.Millisecond
 	if _, err := Load(Disk{}, pipe, nil, nil); err == nil || !strings.Contains(err.Error(), "has not ended") {
 		t.Errorf("A pipe that nobody writes to: %v", err)
 	}

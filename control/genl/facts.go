@@ -107,8 +107,8 @@ type DeviceFacts struct {
 	SlowRequests  uint32 `nla:"17,slow_requests" json:"SlowRequests"`
 	SlowRequestMs uint64 `nla:"18,slow_request_ms" json:"SlowRequestMs"` // The duration of the last one.
 
-	// WantsSums says that the disk keeps checksums, or gets them when urbdadm grows the volume.
-	WantsSums bool `nla:"55,wants_sums" json:"WantsSums"`
+	// WantsChecksums says that the disk keeps checksums, or gets them when urbdadm grows the volume.
+	WantsChecksums bool `nla:"55,wants_sums" json:"WantsSums"`
 
 	// LeftToZero is how much of the disk's new room is still being zeroed.
 	LeftToZero uint64 `nla:"80,left_to_zero,omitzero" json:"LeftToZero"`
@@ -124,41 +124,41 @@ type DeviceFacts struct {
 	UnreadableCount uint32     `nla:"20,unreadable_count" json:"UnreadableCount"`
 	// BadLocations counts the locations that the disk has failed to read within a day, whether or not they are
 	// repaired.
-	BadPlaces uint32 `nla:"21,bad_places" json:"BadPlaces"`
+	BadLocations uint32 `nla:"21,bad_places" json:"BadPlaces"`
 
 	// Confirmed says that this node is Primary, and that a majority of the voters has confirmed that in answer to a
 	// question which was asked ConfirmedMsAgo. No other node is promoted within 0.9 seconds of that question.
 	Confirmed      bool   `nla:"24,confirmed" json:"Confirmed"`
 	ConfirmedMsAgo uint64 `nla:"25,confirmed_ms_ago" json:"ConfirmedMsAgo"`
 
-	// AbsentDisksAreExcused says that each other disk is connected, has left as Outdated, or was declared gone by force.
-	AbsentDisksAreExcused bool `nla:"26,absent_disks_are_excused" json:"AbsentDisksAreExcused"`
+	// AbsentDisksAreExcluded says that each other disk is connected, has left as Outdated, or was declared gone by force.
+	AbsentDisksAreExcluded bool `nla:"26,absent_disks_are_excused" json:"AbsentDisksAreExcused"`
 
 	// HasChecksums says that the disk keeps checksums. ChecksumsKnown is how much data has a trusted one, and
 	// ChecksumsMissing how much has none or an untrusted one. Both are too low unless ChecksumsAreCounted.
-	HasSums        bool   `nla:"48,has_sums" json:"HasSums"`
-	SumsAreCounted bool   `nla:"49,sums_are_counted" json:"SumsAreCounted"`
-	SumsKnown      uint64 `nla:"50,sums_known" json:"SumsKnown"`
-	SumsUnlearnt   uint64 `nla:"51,sums_unlearnt" json:"SumsUnlearnt"`
+	HasChecksums        bool   `nla:"48,has_sums" json:"HasSums"`
+	ChecksumsAreCounted bool   `nla:"49,sums_are_counted" json:"SumsAreCounted"`
+	ChecksumsKnown      uint64 `nla:"50,sums_known" json:"SumsKnown"`
+	ChecksumsMissing    uint64 `nla:"51,sums_unlearnt" json:"SumsUnlearnt"`
 	// Mismatches counts how often a read has met a block that fails its checksum.
 	Mismatches uint64 `nla:"52,mismatches" json:"Mismatches"`
 	// These four outlast a reboot, and belong to the disk's meta data. They count its repaired blocks that were corrupt
 	// and that were unreadable, and the damaged blocks of its checksums. LastFault is when one of the counts last grew,
 	// in seconds since 1970.
-	MendedRot        uint64 `nla:"53,mended_rot" json:"MendedRot"`
-	MendedUnreadable uint64 `nla:"70,mended_unreadable" json:"MendedUnreadable"`
-	DamagedSums      uint64 `nla:"71,damaged_sums" json:"DamagedSums"`
-	LastFault        uint64 `nla:"72,last_fault" json:"LastFault"`
-	// RottenRanges has a bit for each range of Unreadable that the disk does read, but that fails a checksum.
-	RottenRanges uint32 `nla:"54,rotten_ranges" json:"RottenRanges"`
+	RepairedCorrupt    uint64 `nla:"53,mended_rot" json:"MendedRot"`
+	RepairedUnreadable uint64 `nla:"70,mended_unreadable" json:"MendedUnreadable"`
+	DamagedChecksums   uint64 `nla:"71,damaged_sums" json:"DamagedSums"`
+	LastFault          uint64 `nla:"72,last_fault" json:"LastFault"`
+	// CorruptRanges has a bit for each range of Unreadable that the disk does read, but that fails a checksum.
+	CorruptRanges uint32 `nla:"54,rotten_ranges" json:"RottenRanges"`
 }
 
 // ConnectionFacts explain why a connection is not up.
 type ConnectionFacts struct {
-	Reason          string `nla:"1,reason,max=512" json:"Reason"`             // ConnectionStatistics.Why without the next step.
-	ApartSince      uint64 `nla:"2,apart_since" json:"ApartSince"`            // 0 if this daemon has not seen the connection end.
-	SplitBrainSince uint64 `nla:"3,split_brain_since" json:"SplitBrainSince"` // When a split brain was found; 0 if none stands.
-	LastRole        Role   `nla:"4,last_role" json:"LastRole"`                // What the peer said last.
+	Reason            string `nla:"1,reason,max=512" json:"Reason"`             // ConnectionStatistics.Why without the next step.
+	DisconnectedSince uint64 `nla:"2,apart_since" json:"ApartSince"`            // 0 if this daemon has not seen the connection end.
+	SplitBrainSince   uint64 `nla:"3,split_brain_since" json:"SplitBrainSince"` // When a split brain was found; 0 if none stands.
+	LastRole          Role   `nla:"4,last_role" json:"LastRole"`                // What the peer said last.
 
 	// SlowAnswers counts the writes that the peer has lately taken a second or more for, one after the other.
 	SlowAnswers  uint32 `nla:"5,slow_answers" json:"SlowAnswers"`
@@ -190,9 +190,9 @@ type ConnectionFacts struct {
 	SecretIsPublic    bool `nla:"33,secret_is_public" json:"SecretIsPublic"`
 	// SecretIsGuessable says that the shared-secret is short, or has few different characters.
 	SecretIsGuessable bool `nla:"34,secret_is_guessable" json:"SecretIsGuessable"`
-	// TakesAnybody says that the peer has to prove neither a secret, nor a certificate, nor a key that is remembered.
-	TakesAnybody bool `nla:"35,takes_anybody" json:"TakesAnybody"`
-	IsKernel     bool `nla:"36,is_kernel" json:"IsKernel"` // The peer is connected, and runs kernel DRBD.
+	// AcceptsAnyPeer says that the peer has to prove neither a secret, nor a certificate, nor a key that is remembered.
+	AcceptsAnyPeer bool `nla:"35,takes_anybody" json:"TakesAnybody"`
+	IsKernel       bool `nla:"36,is_kernel" json:"IsKernel"` // The peer is connected, and runs kernel DRBD.
 	// IsAccepted says that accept-peer has given up the peer's key, and that no other has been remembered since.
 	IsAccepted bool `nla:"37,is_accepted" json:"IsAccepted"`
 
@@ -203,8 +203,8 @@ type ConnectionFacts struct {
 	// there, and empty if the peer has not told.
 	ServiceNote string `nla:"41,service_note,max=3900" json:"ServiceNote"`
 
-	// TellsOfVote says that the peer is connected, and has told the next three fields. Kernel DRBD does not.
-	TellsOfVote     bool   `nla:"56,tells_of_vote" json:"TellsOfVote"`
+	// ReportsVote says that the peer is connected, and has told the next three fields. Kernel DRBD does not.
+	ReportsVote     bool   `nla:"56,tells_of_vote" json:"TellsOfVote"`
 	Reaches         uint32 `nla:"57,reaches" json:"Reaches"`                   // A bit for the node-id of each node that the peer is connected to.
 	CannotStoreVote bool   `nla:"58,cannot_store_vote" json:"CannotStoreVote"` // The peer's folder would not take a vote now.
 	HostsWitness    bool   `nla:"59,hosts_witness" json:"HostsWitness"`        // The witness is at an address of the peer's machine.
@@ -214,25 +214,25 @@ type ConnectionFacts struct {
 
 // PeerDeviceFacts explain the state of a volume on a peer.
 type PeerDeviceFacts struct {
-	SilentMs      uint64 `nla:"1,silent_ms" json:"SilentMs"`            // For how long the peer has owed answers and given none.
-	StandsStillMs uint64 `nla:"2,stands_still_ms" json:"StandsStillMs"` // For how long a resync or verify has not moved.
-	InStateMs     uint64 `nla:"3,in_state_ms" json:"InStateMs"`         // For how long the replication state has been the same.
-	WantsRecord   bool   `nla:"16,wants_record" json:"WantsRecord"`     // The peer's options allow a record.
-	PeerChanged   uint64 `nla:"4,peer_changed" json:"PeerChanged"`      // What the peer last announced as out of sync with us.
-	Room          uint64 `nla:"5,room" json:"Room"`                     // What the peer last offered for the volume; 0 if unknown.
-	NoSlot        bool   `nla:"6,no_slot" json:"NoSlot"`                // Our meta data have no bitmap slot left for the peer.
-	Decisive      bool   `nla:"7,decisive" json:"Decisive"`             // This node would lose quorum with the peer.
-	Yielding      bool   `nla:"8,yielding" json:"Yielding"`             // The resync is held back in favour of applications.
-	VoteUnstored  bool   `nla:"9,vote_unstored" json:"VoteUnstored"`    // The peer fails to store its vote, and does not count for quorum.
-	VoteLost      bool   `nla:"10,vote_lost" json:"VoteLost"`           // The peer has lost its vote, and does not count for quorum.
+	SilentMs     uint64 `nla:"1,silent_ms" json:"SilentMs"`            // For how long the peer has owed answers and given none.
+	StalledMs    uint64 `nla:"2,stands_still_ms" json:"StandsStillMs"` // For how long a resync or verify has not moved.
+	InStateMs    uint64 `nla:"3,in_state_ms" json:"InStateMs"`         // For how long the replication state has been the same.
+	WantsRecord  bool   `nla:"16,wants_record" json:"WantsRecord"`     // The peer's options allow a record.
+	PeerChanged  uint64 `nla:"4,peer_changed" json:"PeerChanged"`      // What the peer last announced as out of sync with us.
+	Room         uint64 `nla:"5,room" json:"Room"`                     // What the peer last offered for the volume; 0 if unknown.
+	NoSlot       bool   `nla:"6,no_slot" json:"NoSlot"`                // Our meta data have no bitmap slot left for the peer.
+	Decisive     bool   `nla:"7,decisive" json:"Decisive"`             // This node would lose quorum with the peer.
+	IsThrottled  bool   `nla:"8,yielding" json:"Yielding"`             // The resync is held back in favour of applications.
+	VoteUnstored bool   `nla:"9,vote_unstored" json:"VoteUnstored"`    // The peer fails to store its vote, and does not count for quorum.
+	VoteLost     bool   `nla:"10,vote_lost" json:"VoteLost"`           // The peer has lost its vote, and does not count for quorum.
 
-	// CutVerifyBegun is when the last verify with the peer began, if it did not reach its end; otherwise it is 0.
-	CutVerifyBegun uint64 `nla:"11,cut_verify_begun" json:"CutVerifyBegun"`
+	// InterruptedVerifyBegun is when the last verify with the peer began, if it did not reach its end; otherwise it is 0.
+	InterruptedVerifyBegun uint64 `nla:"11,cut_verify_begun" json:"CutVerifyBegun"`
 
 	// These three describe the last verify with the peer since this daemon started, while no verify runs.
-	VerifyIsThrough bool   `nla:"12,verify_is_through" json:"VerifyIsThrough"` // This node began it, and it has reached its end.
-	VerifyFound     uint64 `nla:"13,verify_found" json:"VerifyFound"`          // What it has found to differ.
-	VerifySkipped   uint64 `nla:"14,verify_skipped" json:"VerifySkipped"`      // What it could not compare.
+	VerifyIsComplete bool   `nla:"12,verify_is_through" json:"VerifyIsThrough"` // This node began it, and it has reached its end.
+	VerifyFound      uint64 `nla:"13,verify_found" json:"VerifyFound"`          // What it has found to differ.
+	VerifySkipped    uint64 `nla:"14,verify_skipped" json:"VerifySkipped"`      // What it could not compare.
 }
 
 func (*ResourceFacts) nest() Nest   { return NestResourceFacts }

@@ -70,8 +70,8 @@ type DeviceStatistics struct {
 	RefusedWrites uint64 `nla:"65,dev_refused_writes" json:"RefusedWrites"`
 	// Guarantee says which guarantees the volume has: "urbd", "drbd" or "none". NoRecord says why it is "drbd". Both
 	// are urbd's own.
-	Promise  string `nla:"66,dev_promise,max=16" json:"Promise"`
-	NoRecord string `nla:"67,dev_no_record,max=128" json:"NoRecord"`
+	Guarantee string `nla:"66,dev_promise,max=16" json:"Promise"`
+	NoRecord  string `nla:"67,dev_no_record,max=128" json:"NoRecord"`
 }
 
 // ConnectionStatistics is struct connection_statistics.

@@ -30,7 +30,7 @@ var (
 const probeEvery = time.Second
 
 // ownerCheckDelay is how long a client waits for any frame before it checks which process has the daemon's port.
-const impostorAfter = 5 * time.Second
+const ownerCheckDelay = 5 * time.Second
 
 // Client is a tool's end. It is not safe for concurrent use; only Interrupt and
 // Close may be called beside a call that waits.
@@ -182,7 +182,7 @@ func (c *Client) unicast() (frame, error) {
 			if err := c.probe(); err != nil || c.replaced() {
 				return frame{}, ErrGone
 			}
-			if silent += probeEvery; silent%impostorAfter == 0 {
+			if silent += probeEvery; silent%ownerCheckDelay == 0 {
 				if err := checkOwner(c.server); err != nil {
 					return frame{}, err
 				}

@@ -39,8 +39,8 @@ const (
 	lenderName = "admin.sock"
 	// lentGroup marks a socket as lent. Nothing is sent to the group, and membership gives no rights.
 	lentGroup = 30
-	// borrowPatience is how long a tool waits for a daemon that has accepted its connection.
-	borrowPatience = time.Minute
+	// borrowTimeout is how long a tool waits for a daemon that has accepted its connection.
+	borrowTimeout = time.Minute
 )
 
 // lender is the state of a Server that lends sockets.
@@ -216,7 +216,7 @@ func receiveLent(conn *net.UnixConn) (*socket, *socketList, error) {
 	if uid := peerUID(conn); uid != 0 {
 		return nil, nil, fmt.Errorf("it is served by uid %d, and urbd is root's", uid)
 	}
-	if err := conn.SetReadDeadline(time.Now().Add(borrowPatience)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(borrowTimeout)); err != nil {
 		return nil, nil, err
 	}
 	rights := make([]byte, unix.CmsgSpace(2*4))

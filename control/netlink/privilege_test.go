@@ -102,7 +102,7 @@ func TestNobodyReads(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(sendPatience / 2):
+	case <-time.After(sendTimeout / 2):
 		t.Error("root has no answer")
 	}
 	_ = in.Close()

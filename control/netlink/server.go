@@ -36,7 +36,7 @@ type Server struct {
 
 	closed  atomic.Bool
 	running sync.WaitGroup
-	places  places
+	slots   requestSlots
 	lender  lender
 
 	mu  sync.Mutex // orders multicasts
@@ -74,8 +74,8 @@ func newServer(sock *socket, h Handler) (*Server, error) {
 	return &Server{sock: sock, sockets: sockets, handler: h, seq: FirstSeq - 1}, nil
 }
 
-// lastWords is how long requests may go on when the server ends.
-const lastWords = time.Second
+// shutdownGrace is how long requests may go on when the server ends.
+const shutdownGrace = time.Second
 
 // Serve answers requests until ctx ends or Close is called, then waits for those
 // that are being worked on. Their context ends a moment after ctx, and they get their
@@ -85,7 +85,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {
 		_ = s.sock.file.SetReadDeadline(time.Unix(1, 0)) // it may be closed
-		time.AfterFunc(lastWords, cancel)
+		time.AfterFunc(shutdownGrace, cancel)
 	})
 	defer stop()
 	defer s.Close()
@@ -136,12 +136,12 @@ func (s *Server) frame(ctx context.Context, f frame, from Peer) {
 		s.refuse(f, err)
 		return
 	}
-	if !s.places.take(from.UID) {
+	if !s.slots.take(from.UID) {
 		s.refuse(f, errorf(unix.EBUSY, "too many requests of uid %d, or of all, are being worked on: try again", from.UID))
 		return
 	}
 	s.running.Go(func() {
-		defer s.places.free(from.UID)
+		defer s.slots.free(from.UID)
 		s.answer(ctx, f, from, m.Clone())
 	})
 }

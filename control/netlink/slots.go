@@ -12,7 +12,7 @@ const (
 )
 
 // requestSlots counts the requests that are being worked on.
-type places struct {
+type requestSlots struct {
 	mu     sync.Mutex
 	all    int
 	others int            // The requests of all users but root.
@@ -20,7 +20,7 @@ type places struct {
 }
 
 // take reserves a slot for uid, and returns false if there is none. free releases the slot.
-func (p *places) take(uid uint32) bool {
+func (p *requestSlots) take(uid uint32) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.all == maxInFlight || uid != 0 && (p.others == maxOthers || p.of[uid] == maxOfUser) {
@@ -37,7 +37,7 @@ func (p *places) take(uid uint32) bool {
 	return true
 }
 
-func (p *places) free(uid uint32) {
+func (p *requestSlots) free(uid uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.all--

@@ -135,14 +135,14 @@ func credentials(oob []byte) (uid uint32, pid int32) {
 	return nobody, 0
 }
 
-// sendPatience is how long a send waits for a receiver whose buffer is full. Netlink does not tell a sender when that
+// sendTimeout is how long a send waits for a receiver whose buffer is full. Netlink does not tell a sender when that
 // buffer has space again, so the sender retries with backoff.
-const sendPatience = 10 * time.Second
+const sendTimeout = 10 * time.Second
 
-// send delivers b to a port id. A receiver that does not read for sendPatience is
+// send delivers b to a port id. A receiver that does not read for sendTimeout is
 // given up with EAGAIN; one that is gone is ECONNREFUSED.
 func (s *socket) send(port uint32, b []byte) error {
-	deadline := time.Now().Add(sendPatience)
+	deadline := time.Now().Add(sendTimeout)
 	backoff := pause.Backoff{First: time.Millisecond, Max: 50 * time.Millisecond}
 	for {
 		err := s.sendOnce(port, 0, b)

@@ -34,8 +34,8 @@ func (n *Node) admitClient(ctx context.Context, minor uint32, who nbd.Client) er
 	if err := r.refuseHalfRestored(minor); err != nil {
 		return err
 	}
-	err := r.open(ctx, minor, !who.ReadOnly, fmt.Sprintf("%s (pid %d)", who.Name, who.PID), r.openPatience())
-	if err != nil && r.life.Err() != nil {
+	err := r.open(ctx, minor, !who.ReadOnly, fmt.Sprintf("%s (pid %d)", who.Name, who.PID), r.autoPromoteTimeout())
+	if err != nil && r.lifetime.Err() != nil {
 		// The client is not refused: it is about to go to the next daemon, together with the socket.
 		<-ctx.Done()
 	}
@@ -61,28 +61,28 @@ func (r *resource) admitOpener(id int, write bool) {
 		}
 		write = use.Writes()
 	}
-	_ = r.open(r.life, uint32(id), write, who, 0)
+	_ = r.open(r.lifetime, uint32(id), write, who, 0)
 }
 
 // onAccessQuery answers a question of the core about the users of the devices. The core asks in three cases: a request
 // has reached a Secondary from a program whose open was not seen, a peer wants to become Primary, or a peer wants to
 // disconnect.
-func (r *resource) onKnock(e *engine.Engine, k replication.Knock) {
+func (r *resource) onAccessQuery(e *engine.Engine, k replication.AccessQuery) {
 	r.spawn(func() {
 		if k.Promotion {
-			_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdOpeners, Peer: k.Peer, Openers: r.countOpeners(k.Peer)})
+			_, _ = e.Command(r.lifetime, &replication.Command{Kind: replication.CmdOpeners, Peer: k.Peer, Openers: r.countOpeners(k.Peer)})
 			return
 		}
-		if k.Parting {
-			r.catchUpWithLastClose(r.life)
-			_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdCloseChecked, Peer: k.Peer})
+		if k.Disconnect {
+			r.catchUpWithLastClose(r.lifetime)
+			_, _ = e.Command(r.lifetime, &replication.Command{Kind: replication.CmdCloseChecked, Peer: k.Peer})
 			return
 		}
 		answer := &replication.Command{Kind: replication.CmdAdmit, Vol: k.Vol}
 		refusal := errGone
 		if v := r.volumeByNumber(k.Vol); v != nil {
 			refusal = r.admitRequest(v, k.Write)
-			if refusal != nil && !k.Write && r.life.Err() == nil {
+			if refusal != nil && !k.Write && r.lifetime.Err() == nil {
 				r.noteRefusedRead(v)
 				defer r.forgetFileSystems() // The answer also fails the reads that arrive until then.
 			}
@@ -90,10 +90,10 @@ func (r *resource) onKnock(e *engine.Engine, k replication.Knock) {
 		if refusal != nil {
 			answer.Refused = &k
 		}
-		if r.life.Err() != nil {
+		if r.lifetime.Err() != nil {
 			return // The request is issued again to the next engine.
 		}
-		if _, err := e.Command(r.life, answer); err == nil && k.Write && answer.Failed > 0 {
+		if _, err := e.Command(r.lifetime, answer); err == nil && k.Write && answer.Failed > 0 {
 			r.countRefusedWrites(uint32(k.Vol), answer.Failed, refusal)
 		}
 	})
@@ -107,7 +107,7 @@ func (r *resource) admitRequest(v *volume, write bool) error {
 	who, mount := fmt.Sprintf("a request for volume %d", v.number), r.mountCommand(v)
 	if !write && mount != 0 {
 		r.awaitPeerForMount(mount)
-		_ = r.releaseStaleUsers(r.life) // If they are still there, the read is refused below.
+		_ = r.releaseStaleUsers(r.lifetime) // If they are still there, the read is refused below.
 	}
 	use, s := r.n.uses([]*resource{r})[v.minor], r.status()
 	if !write && s.Staleness != replication.NotStale && s.MayRead.OK() {
@@ -117,10 +117,10 @@ func (r *resource) admitRequest(v *volume, write bool) error {
 		if mount != 0 || s.Staleness == replication.Stale && users != nil && users.HasFileSystem(int(v.minor)) {
 			return r.refuseOpen(who, false, control.Code(genl.SSDeviceInUse))
 		}
-		return r.open(r.life, v.minor, false, who, 0)
+		return r.open(r.lifetime, v.minor, false, who, 0)
 	}
 	readOnly := r.isReadOnly(v)
-	if err := r.open(r.life, v.minor, write || use.Writes(), who, r.requestPatience()); err != nil {
+	if err := r.open(r.lifetime, v.minor, write || use.Writes(), who, r.promotionTimeoutOfRequest()); err != nil {
 		if write || use.Writes() {
 			r.mu.Lock()
 			r.refusedIO.writerRefusedAt = time.Now()
@@ -141,8 +141,8 @@ func (r *resource) admitRequest(v *volume, write bool) error {
 	return errReadOnly
 }
 
-// openPatience returns the option auto-promote-timeout.
-func (r *resource) openPatience() time.Duration {
+// autoPromoteTimeout returns the option auto-promote-timeout.
+func (r *resource) autoPromoteTimeout() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return time.Duration(r.opts.AutoPromoteTimeout) * 100 * time.Millisecond
@@ -150,19 +150,19 @@ func (r *resource) openPatience() time.Duration {
 
 // promotionTimeoutOfRequest returns how long a request may wait for a promotion. In a series of refused requests only
 // the first one waits, because with DRBD their open would have waited only once.
-func (r *resource) requestPatience() time.Duration {
-	patience := r.openPatience()
+func (r *resource) promotionTimeoutOfRequest() time.Duration {
+	timeout := r.autoPromoteTimeout()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.refusedIO.writerRefusedAt) < time.Second {
 		return 0
 	}
-	return patience
+	return timeout
 }
 
 // open makes the resource Primary for a writer of a minor, or a reader otherwise. The error says why that is
 // refused. Mirrors drbd_open.
-func (r *resource) open(ctx context.Context, minor uint32, write bool, who string, patience time.Duration) error {
+func (r *resource) open(ctx context.Context, minor uint32, write bool, who string, timeout time.Duration) error {
 	defer r.reconcileSoon() // The opener may have gone meanwhile.
 	if back, _ := r.recoveryState(); back != nil && !r.isPrimary() {
 		select {
@@ -171,7 +171,7 @@ func (r *resource) open(ctx context.Context, minor uint32, write bool, who strin
 			return ctx.Err()
 		}
 	}
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(timeout); ; {
 		if r.n.socketPath(minor) != "" { // The new client keeps followLastClose from seeing that the old ones have gone.
 			_ = r.releaseStaleUsers(ctx) // If they are still there, the core refuses a writer.
 		}
@@ -182,7 +182,7 @@ func (r *resource) open(ctx context.Context, minor uint32, write bool, who strin
 		if worthWaiting(res.Code, write) && !time.Now().After(end) && r.sleep(ctx, openPause) {
 			continue
 		}
-		if r.life.Err() != nil { // This is no refusal: the next daemon will decide.
+		if r.lifetime.Err() != nil { // This is no refusal: the next daemon will decide.
 			return errGone
 		}
 		return r.refuseOpen(who, write, res)
@@ -223,12 +223,12 @@ func (r *resource) tryOpen(minor uint32, write bool, who string) control.Result 
 		return res
 	}
 	if !r.devicesFit() {
-		return control.Fail(genl.ErrInvalidRequest, misfitMessage)
+		return control.Fail(genl.ErrInvalidRequest, geometryChangedMessage)
 	}
 	if !write {
 		return r.setReading(true)
 	}
-	if res := r.refuseBlindWriter(minor); !res.Succeeded() {
+	if res := r.refusePossibleFormat(minor); !res.Succeeded() {
 		return res
 	}
 	if res := r.refuseEarlyOpener(); !res.Succeeded() {
@@ -263,7 +263,7 @@ func (r *resource) setReading(is bool) control.Result {
 	} else {
 		r.forgetFileSystems()
 	}
-	res := r.command(r.life, &replication.Command{Kind: kind})
+	res := r.command(r.lifetime, &replication.Command{Kind: kind})
 	if res.Succeeded() {
 		r.reading.Store(is)
 	}

@@ -71,7 +71,7 @@ func TestHalfRestoredDoesNotPromote(t *testing.T) {
 	t.Parallel()
 	n := loneNode(t)
 	must(t, "secondary", n.Secondary(t.Context(), "r", false))
-	must(t, "restore", n.SetRestore("r", control.Restore{Volumes: []int{0}, State: "1"}))
+	must(t, "restore", n.SetRestore("r", control.Restore{Volumes: []int{0}, Backup: "1"}))
 	r, _ := n.findMinor(100)
 	for _, write := range []bool{true, false} {
 		if err := r.open(t.Context(), 100, write, "dd", 0); err == nil || r.isPrimary() {
@@ -79,7 +79,7 @@ func TestHalfRestoredDoesNotPromote(t *testing.T) {
 		}
 	}
 	must(t, "primary", n.Primary(t.Context(), "r", false))
-	must(t, "the end of the restore", n.SetRestore("r", control.Restore{Turn: r.lastRestore().Turn}))
+	must(t, "the end of the restore", n.SetRestore("r", control.Restore{Version: r.lastRestore().Version}))
 	must(t, "secondary", n.Secondary(t.Context(), "r", false))
 	noError(t, r.open(t.Context(), 100, true, "dd", 0))
 }
@@ -150,7 +150,7 @@ func TestPeerDisconnectsAfterLastClose(t *testing.T) {
 
 // A command that holds the admin lock may wait for a write, so the promotion that this write needs must not take that
 // lock.
-func TestPromotionNeedsNoTurn(t *testing.T) {
+func TestPromotionNeedsNoAdminLock(t *testing.T) {
 	n := loneNode(t)
 	n.change(t.Context(), "r", func(*resource) control.Result {
 		noError(t, n.live(100).queue.Write(0, make([]byte, 4096), false))
@@ -160,7 +160,7 @@ func TestPromotionNeedsNoTurn(t *testing.T) {
 
 // The device of a Secondary follows the volume's size once nobody has it open. While the device is too
 // large, the promotion is refused.
-func TestMisfit(t *testing.T) {
+func TestMismatchedDevice(t *testing.T) {
 	n := loneNode(t)
 	const size = testSize / 2 >> 9
 	n.ublk.change(func() { n.ublk.busy[100] = []ublk.Holder{{PID: 7, Comm: "cat", How: "open"}} })
@@ -179,8 +179,8 @@ func TestMisfit(t *testing.T) {
 func TestThrownOutUserDoesNotPromote(t *testing.T) {
 	n := loneNode(t)
 	r, queue := n.find("r"), n.live(100).queue
-	noError(t, r.takeTurn(t.Context())) // The device is not removed meanwhile.
-	defer r.endTurn()
+	noError(t, r.lockAdmin(t.Context())) // The device is not removed meanwhile.
+	defer r.unlockAdmin()
 	r.markDropped(r.volumeList()...)
 	if queue.Write(0, make([]byte, 4096), false) == nil {
 		t.Error("the write has succeeded")

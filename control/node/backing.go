@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/health/logbook"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -30,24 +30,24 @@ type backing struct{ *bind.Backing }
 func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		r.closeDetachedBacking(ctx, v)
-		leftBehind := r.barComeback(v, false)
+		hungDisk := r.cancelReattach(v, false)
 		o := r.findDisk(v, &c)
 		if o.err != nil && isBusy(openFailed(o.err)) && r.awaitHungBackings(ctx, v) {
 			o = r.findDisk(v, &c)
 		}
-		switch isRenewed, err := r.sortOutFiles(ctx, v, o); {
+		switch isRecreated, err := r.adoptFormerFiles(ctx, v, o); {
 		case err != nil:
-			r.restoreComeback(v, leftBehind)
+			r.restoreReattach(v, hungDisk)
 			return control.Fail(genl.ErrInvalidRequest, "%v", err)
-		case isRenewed:
+		case isRecreated:
 			return n.Attach(ctx, minor, c)
 		}
-		res := r.attachOpened(r.life, v, o)
+		res := r.attachOpened(r.lifetime, v, o)
 		if isBusy(res) {
 			n.noteMountedDisks()
 		}
 		if !res.Succeeded() {
-			r.restoreComeback(v, leftBehind)
+			r.restoreReattach(v, hungDisk)
 		}
 		res = r.commitIfSucceeded(res)
 		if res.Succeeded() && r.isServing() {
@@ -60,21 +60,21 @@ func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) con
 
 // attach opens a backing device and hands it to the core.
 func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
-	return r.attachOpened(r.life, v, r.findDisk(v, c))
+	return r.attachOpened(r.lifetime, v, r.findDisk(v, c))
 }
 
 // findDisk is openDisk for a device that may have grown since its last attach.
 func (r *resource) findDisk(v *volume, c *control.DiskConf) *openedDisk {
-	p := r.placeOf(c)
-	p.Find = func(at mdfile.Place, why error) (*mdfile.File, error) { return r.findMeta(v, c, at, why) }
+	p := r.locationOf(c)
+	p.Find = func(at mdfile.Location, why error) (*mdfile.File, error) { return r.findMeta(v, c, at, why) }
 	return r.openDisk(v, c, p)
 }
 
-// placeOf returns where a disk and its meta data are.
-func (r *resource) placeOf(c *control.DiskConf) bind.Place {
+// locationOf returns where a disk and its meta data are.
+func (r *resource) locationOf(c *control.DiskConf) bind.Location {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := bind.Place{Data: c.BackingDev, Placement: md.Placement(c.MetaDevIdx), Node: int(r.opts.NodeID)}
+	p := bind.Location{Data: c.BackingDev, Placement: md.Placement(c.MetaDevIdx), Node: int(r.opts.NodeID)}
 	if c.MetaDevIdx >= 0 || c.MetaDevIdx == genl.MetaFlexExternal {
 		p.Meta = c.MetaDev
 	}
@@ -91,9 +91,9 @@ type openedDisk struct {
 }
 
 // openDisk opens a backing device and reads its meta data. It waits for as long as the device hangs. p.Admit may be nil.
-func (r *resource) openDisk(v *volume, c *control.DiskConf, p bind.Place) *openedDisk {
+func (r *resource) openDisk(v *volume, c *control.DiskConf, p bind.Location) *openedDisk {
 	o, first := &openedDisk{conf: c}, p.Admit
-	p.Needed, p.OffersSums = r.sizeToHold(v), v.offersSums.Load()
+	p.Needed, p.OffersChecksums = r.sizeToHold(v), v.offersChecksums.Load()
 	p.Admit = func(b *bind.Backing) (err error) {
 		if first != nil {
 			err = first(b)
@@ -132,13 +132,13 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 	e, stamp := r.currentEngine(), b.MD.Super.DeviceUUID
 	attachDisk := e.AttachDisk
 	if o.isReturning {
-		attachDisk = e.AttachReturningDisk
+		attachDisk = e.ReattachDisk
 	}
 	if err := attachDisk(ctx, uint16(v.number), b.Disk()); err != nil {
 		return control.Fail(genl.ErrDiskConfigured, "%v", errors.Join(err, b.Close()))
 	}
-	if b.Sums != nil {
-		if err := r.startSums(e, v, b, b.Sums); err != nil {
+	if b.Checksums != nil {
+		if err := r.startChecksums(e, v, b, b.Checksums); err != nil {
 			r.releaseBacking(ctx, e, v, b)
 			return control.Fail(genl.ErrNoMem, "start the checksums: %v", err)
 		}
@@ -232,7 +232,7 @@ func (n *Node) DiskOpts(ctx context.Context, minor uint32, c control.DiskConf) c
 // --force is meant for a disk that hangs. A forced detach does not take the admin lock, because the holder of that lock
 // may be waiting for the disk. The disk is closed when its last I/O has ended, which may be much later.
 func (n *Node) Detach(ctx context.Context, minor uint32, p genl.DetachParms) control.Result {
-	if r, v := n.findMinor(minor); p.Force && r != nil && r.life.Err() == nil {
+	if r, v := n.findMinor(minor); p.Force && r != nil && r.lifetime.Err() == nil {
 		return r.detach(ctx, v, p)
 	}
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
@@ -245,11 +245,11 @@ func (r *resource) detach(ctx context.Context, v *volume, p genl.DetachParms) co
 	if r.needsLastCopy(ctx, v, p) {
 		return control.Code(genl.SSNoUpToDateDisk)
 	}
-	if r.barComeback(v, true) != nil {
+	if r.cancelReattach(v, true) != nil {
 		r.commitChange()
 	}
 	if !p.Force {
-		r.settleSums(ctx)
+		r.flushChecksums(ctx)
 	}
 	// The volume is marked as a client before its disk goes, so that no event reports the disk as faulty.
 	becomesClient := p.IntentionalDiskless && r.setClient(v, true)
@@ -261,7 +261,7 @@ func (r *resource) detach(ctx context.Context, v *volume, p genl.DetachParms) co
 		r.setClient(v, false)
 	}
 	if !res.Succeeded() && res.Code != genl.ErrIntr {
-		r.unbarComeback(v)
+		r.allowReattach(v)
 	}
 	return r.commitIfSucceeded(res)
 }
@@ -283,15 +283,15 @@ func (r *resource) closeDetachedBacking(ctx context.Context, v *volume) {
 		r.mu.Unlock()
 		return
 	}
-	comesBack := wasLeftBehind && !v.comeback.isBarred
-	if comesBack {
-		v.comeback.noteHang(v.disk, sinceBoot())
+	reattaches := wasLeftBehind && !v.reattach.isDisabled
+	if reattaches {
+		v.reattach.noteHang(v.disk, sinceBoot())
 	}
 	v.backing, v.disk = backing{}, nil
 	r.mu.Unlock()
 	r.releaseBacking(ctx, e, v, b.Backing)
-	if comesBack {
-		r.startComeback(v)
+	if reattaches {
+		r.startReattach(v)
 	}
 	for _, d := range s.Devices {
 		if d.Vol == int(v.number) {
@@ -300,8 +300,8 @@ func (r *resource) closeDetachedBacking(ctx context.Context, v *volume) {
 	}
 }
 
-// releasePatience is how long the daemon waits for the last I/O of a detached disk.
-const releasePatience = 2 * time.Second
+// releaseTimeout is how long the daemon waits for the last I/O of a detached disk.
+const releaseTimeout = 2 * time.Second
 
 // releaseBacking takes a backing device away from the engine, and closes it when it has no more I/O in
 // flight. For a disk that was given up that may take for ever. The caller does not wait for such a disk,
@@ -324,12 +324,12 @@ func (r *resource) releaseBacking(ctx context.Context, e *engine.Engine, v *volu
 		r.closeBacking(v, b)
 		close(detached)
 	}()
-	patience := time.NewTimer(releasePatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(releaseTimeout)
+	defer timeout.Stop()
 	select {
 	case <-detached:
 	case <-ctx.Done():
-	case <-patience.C:
+	case <-timeout.C:
 		r.log.Error().Uint32("volume", v.number).Str("device", path).Msg("the backing device stays open")
 	}
 }
@@ -369,7 +369,7 @@ func (r *resource) listAsHung(v *volume) (isClosed func()) {
 // awaitHungBackings waits a moment for the disks of a volume that were given up. It returns true if there
 // were such disks and all of them are closed now.
 func (r *resource) awaitHungBackings(ctx context.Context, v *volume) bool {
-	ctx, cancel := context.WithTimeout(ctx, releasePatience)
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	return r.awaitHungBackingsUntil(ctx, v)
 }
@@ -445,7 +445,7 @@ func (r *resource) closeBackings(wasStopped bool) {
 
 // minorFile returns the file that tells urbdmeta that a minor has its disk open. The file holds the name
 // of the resource.
-func (n *Node) minorFile(minor uint32) string { return kept.Minor.Path(n.cfg.RunDir, minor) }
+func (n *Node) minorFile(minor uint32) string { return statefile.Minor.Path(n.cfg.RunDir, minor) }
 
 // needsLastCopy reports whether a detach would take the only copy of a volume's data from a Primary that
 // may be using them. The core allows that detach for a volume that the peers have removed, so that the

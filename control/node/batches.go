@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/node/internal/journal"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file hands resources over in batches during an upgrade. The old daemon stops a few resources at a time, and the
@@ -16,15 +16,15 @@ import (
 const (
 	// The resources of a batch pause together. Each batch also takes the round trips of a handshake, so their number is
 	// limited.
-	smallestTurn = 8
-	mostTurns    = 32
+	minBatchSize = 8
+	maxBatches   = 32
 
-	turnPatience = 2 * restPatience // How long the resources of a batch may take to stop.
+	batchStopTimeout = 2 * drainStallTimeout // How long the resources of a batch may take to stop.
 )
 
 // PlanBatches returns, for each batch, the names of the resources that can go to a successor before Close. It leaves
 // the last batch to Close, and with it all resources that share something which only one daemon can have.
-func (n *Node) PlanTurns() [][]string {
+func (n *Node) PlanBatches() [][]string {
 	all := n.resourceList()
 	slices.SortFunc(all, func(a, b *resource) int { return strings.Compare(a.name(), b.name()) })
 	listeners := map[uint16]int{}
@@ -43,7 +43,7 @@ func (n *Node) PlanTurns() [][]string {
 			free = append(free, r.name())
 		}
 	}
-	size := max(smallestTurn, (len(all)+mostTurns-1)/mostTurns)
+	size := max(minBatchSize, (len(all)+maxBatches-1)/maxBatches)
 	return slices.Collect(slices.Chunk(free[:min(len(free), max(len(all)-size, 0))], size))
 }
 
@@ -67,10 +67,10 @@ func (r *resource) hasIndexedMetaDisk() bool {
 
 // HandOverBatch stops resources for a successor that is running, and forgets them. No command may be under way or come
 // later. After ErrStuck the resources are still this node's, and Close waits for them.
-func (n *Node) LeaveTurn(names []string) error {
+func (n *Node) HandOverBatch(names []string) error {
 	n.endViews()
 	all := slices.DeleteFunc(n.resourceList(), func(r *resource) bool { return !slices.Contains(names, r.name()) })
-	err := leaveAll(all, turnPatience)
+	err := leaveAll(all, batchStopTimeout)
 	if errors.Is(err, ErrStuck) {
 		return err
 	}
@@ -82,21 +82,21 @@ func (n *Node) LeaveTurn(names []string) error {
 		n.mu.Unlock()
 	}
 	if s := n.sockets(); s != nil {
-		err = errors.Join(err, s.LeaveTurn(ids))
+		err = errors.Join(err, s.HandOverBatch(ids))
 	}
 	return err
 }
 
-// RecoverTurn is Recover for the resources that the previous daemon has left by LeaveTurn. It touches nothing of the others.
-func (n *Node) RecoverTurn(ctx context.Context, names []string) error {
-	n.takesTurns.Store(true)
-	records, err := journal.ReadAll(kept.Journal.Folder(n.cfg.RunDir), func(name string) bool { return slices.Contains(names, name) })
+// RecoverBatch is Recover for the resources that the previous daemon has left by HandOverBatch. It touches nothing of the others.
+func (n *Node) RecoverBatch(ctx context.Context, names []string) error {
+	n.isMidUpgrade.Store(true)
+	records, err := journal.ReadAll(statefile.Journal.Folder(n.cfg.RunDir), func(name string) bool { return slices.Contains(names, name) })
 	all := n.loadRecords(records)
 	if slices.ContainsFunc(all, func(r *resource) bool { return len(r.deviceIDs()) > 0 }) {
 		_, _ = n.ensureDriver(ctx) // Each resource reports it if that fails.
 	}
 	if s := n.sockets(); s != nil {
-		s.TakeTurn()
+		s.TakeOverBatch()
 	}
 	return errors.Join(err, n.rebuildAll(ctx, all))
 }

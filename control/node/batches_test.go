@@ -9,7 +9,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
@@ -23,17 +23,17 @@ func plannedNode(count int) *Node {
 		for range 2 { // Its peers share that port.
 			r.conns = append(r.conns, &connection{wanted: true, paths: []control.Path{{MyAddr: genl.Addr{AddrPort: at}}}})
 		}
-		r.home = kept.NewHome(kept.Roots{}, fmt.Sprintf("r%04d", i))
+		r.home = statefile.NewHome(statefile.Roots{}, fmt.Sprintf("r%04d", i))
 		n.resources[r.name()] = r
 	}
 	return n
 }
 
-func TestTurnsAreSmallAndFew(t *testing.T) {
-	for count, want := range map[int]struct{ turns, last int }{0: {0, 0}, 8: {0, 8}, 9: {1, 8}, 100: {12, 8}, 1000: {31, 32}} {
-		turns := plannedNode(count).PlanTurns()
-		if last := count - len(slices.Concat(turns...)); len(turns) != want.turns || last != want.last {
-			t.Errorf("%d resources: %d turns leave %d to the last, want %+v", count, len(turns), last, want)
+func TestBatchesAreSmallAndFew(t *testing.T) {
+	for count, want := range map[int]struct{ batches, last int }{0: {0, 0}, 8: {0, 8}, 9: {1, 8}, 100: {12, 8}, 1000: {31, 32}} {
+		batches := plannedNode(count).PlanBatches()
+		if last := count - len(slices.Concat(batches...)); len(batches) != want.batches || last != want.last {
+			t.Errorf("%d resources: %d turns leave %d to the last, want %+v", count, len(batches), last, want)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func TestResourcesThatShareGoTogether(t *testing.T) {
 	n.resources["r0001"].conns[1].paths[0].MyAddr.AddrPort = netip.AddrPortFrom(netip.IPv4Unspecified(), 7020)
 	n.resources["r0002"].volumes[0].disk.MetaDevIdx = 0
 	n.resources["r0015"].volumes[0].disk.MetaDevIdx = 1
-	early := slices.Concat(n.PlanTurns()...)
+	early := slices.Concat(n.PlanBatches()...)
 	for _, name := range []string{"r0001", "r0020", "r0002", "r0015"} {
 		if slices.Contains(early, name) {
 			t.Errorf("%s goes before the last turn", name)
@@ -56,20 +56,20 @@ func TestResourcesThatShareGoTogether(t *testing.T) {
 }
 
 // The next daemon serves the block device of a batch while this one lives, and neither Close nor Recover disturbs it.
-func TestBlockDeviceGoesInATurn(t *testing.T) {
+func TestBlockDeviceGoesInABatch(t *testing.T) {
 	n := loneNode(t)
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*timeout)
 	defer cancel()
 	must(t, "primary", n.Primary(ctx, "r", false))
 	n.live(100)
 	old := n.Node
 	old.ExpectSuccessor()
-	noError(t, old.LeaveTurn([]string{"r"}))
+	noError(t, old.HandOverBatch([]string{"r"}))
 	if d := n.ublk.device(100); d.info.State != uapi.DevQuiesced {
 		t.Fatalf("the device is in state %d", d.info.State)
 	}
 	n.start()
-	noError(t, n.RecoverTurn(ctx, []string{"r"}), n.Settle(ctx))
+	noError(t, n.RecoverBatch(ctx, []string{"r"}), n.AwaitRecovery(ctx))
 	taken, q := n.find("r"), n.live(100).queue
 	noError(t, q.Write(0, make([]byte, 4096), false), old.Close(), n.Recover(ctx), q.Write(0, make([]byte, 4096), false))
 	if n.find("r") != taken || !n.exists("minors", "100") || !n.exists("notes", "r") {

@@ -19,19 +19,19 @@ func (n *Node) ChangeChecksums(ctx context.Context, minor uint32, change genl.Ch
 		b := r.backingOf(v)
 		switch {
 		case change == genl.ChecksumsOffer:
-			return r.offerSums(v, b)
+			return r.offerChecksums(v, b)
 		case b == nil:
 			return control.Code(genl.ErrNoDisk)
 		case change == genl.ChecksumsMove:
-			return r.moveSumsEarly(v, b)
+			return r.moveChecksumsEarly(v, b)
 		case change == genl.ChecksumsAdd:
-			return r.addSums(v, b)
+			return r.addChecksums(v, b)
 		case change == genl.ChecksumsForget:
-			return r.forgetSums(v, b)
+			return r.forgetChecksums(v, b)
 		case change == genl.ChecksumsRemove:
-			return r.removeSums(v, b)
+			return r.removeChecksums(v, b)
 		}
-		_, res := r.measureForSums(v, b)
+		_, res := r.measureForChecksums(v, b)
 		return res
 	})
 }
@@ -42,9 +42,9 @@ func succeedWith(text string) control.Result {
 	return res
 }
 
-// measureForSums returns what the disk would offer with checksums, or says why it cannot have them as it is.
-func (r *resource) measureForSums(v *volume, b *bind.Backing) (*replication.Capacity, control.Result) {
-	if why := b.WhyNoSums(); why != "" {
+// measureForChecksums returns what the disk would offer with checksums, or says why it cannot have them as it is.
+func (r *resource) measureForChecksums(v *volume, b *bind.Backing) (*replication.Capacity, control.Result) {
+	if why := b.WhyNoChecksums(); why != "" {
 		return nil, control.Fail(genl.ErrInvalidRequest, "%s cannot keep checksums, because %s. Scrubs still compare its blocks with the other disks, "+
 			"and dm-integrity below the disk can stand in for checksums.", b.Data.Path(), why)
 	}
@@ -53,7 +53,7 @@ func (r *resource) measureForSums(v *volume, b *bind.Backing) (*replication.Capa
 	if err != nil {
 		return nil, openFailed(err)
 	}
-	area, fits := mdfile.SumsArea(md.V09, k.Layout, needs)
+	area, fits := mdfile.ChecksumsArea(md.V09, k.Layout, needs)
 	if fits {
 		return k, control.OK()
 	}
@@ -61,7 +61,7 @@ func (r *resource) measureForSums(v *volume, b *bind.Backing) (*replication.Capa
 	for _, asked := range needs.Asked {
 		size = max(size, min(asked, k.Layout.MaxData))
 	}
-	enough, err := mdfile.CapacityForSums(b.MD.Super.Shape(md.Internal, has), size)
+	enough, err := mdfile.CapacityForChecksums(b.MD.Super.Shape(md.Internal, has), size)
 	if err != nil {
 		return nil, openFailed(err)
 	}
@@ -71,42 +71,42 @@ func (r *resource) measureForSums(v *volume, b *bind.Backing) (*replication.Capa
 		b.Data.Path(), (enough-has+mib-1)/mib, area.Start>>10, r.volumeName(v.number))
 }
 
-// offerSums has the disk of a volume, and the later ones, get checksums as soon as they have the room. They also zero
+// offerChecksums has the disk of a volume, and the later ones, get checksums as soon as they have the room. They also zero
 // their new room from now on. b may be nil.
-func (r *resource) offerSums(v *volume, b *bind.Backing) control.Result {
-	v.offersSums.Store(true)
+func (r *resource) offerChecksums(v *volume, b *bind.Backing) control.Result {
+	v.offersChecksums.Store(true)
 	if res := r.beginToLimitRoom(v, b); !res.Succeeded() || b == nil || !b.TakesOffer() {
 		return res
 	}
-	return r.storeSeal(v, b, md.SealWanted, 0)
+	return r.storeChecksumEpoch(v, b, md.ChecksumsWanted, 0)
 }
 
-// moveSumsEarly does the part of a resize that takes long, while no peer waits for it.
-func (r *resource) moveSumsEarly(v *volume, b *bind.Backing) control.Result {
-	if res := r.offerSums(v, b); !res.Succeeded() {
+// moveChecksumsEarly does the part of a resize that takes long, while no peer waits for it.
+func (r *resource) moveChecksumsEarly(v *volume, b *bind.Backing) control.Result {
+	if res := r.offerChecksums(v, b); !res.Succeeded() {
 		return res
 	}
 	k, err := b.Capacity(b.MD.Super.Ring, r.needsOf(v))
 	if err != nil {
 		return openFailed(err)
 	}
-	if !canMoveSums(b, sumsAreaOf(k)) {
+	if !canMoveChecksums(b, checksumsAreaOf(k)) {
 		return control.OK()
 	}
-	return r.fitSumsToResize(v, b, replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k})
+	return r.fitChecksumsToResize(v, b, replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k})
 }
 
 // addChecksums gives a disk checksums. A disk that lacks the room records that it wants them, so that the volume does
 // not take the room that the administrator is about to add.
-func (r *resource) addSums(v *volume, b *bind.Backing) control.Result {
-	if b.Sums != nil {
+func (r *resource) addChecksums(v *volume, b *bind.Backing) control.Result {
+	if b.Checksums != nil {
 		return succeedWith("The disk keeps checksums already.")
 	}
-	k, res := r.measureForSums(v, b)
+	k, res := r.measureForChecksums(v, b)
 	if !res.Succeeded() && res.Code != genl.ErrDiskTooSmall {
 		return res
 	}
-	if stored := r.storeSeal(v, b, md.SealWanted, 0); !stored.Succeeded() {
+	if stored := r.storeChecksumEpoch(v, b, md.ChecksumsWanted, 0); !stored.Succeeded() {
 		return stored
 	}
 	if k == nil {
@@ -116,13 +116,13 @@ func (r *resource) addSums(v *volume, b *bind.Backing) control.Result {
 	if k.Layout != b.MD.Layout {
 		res = r.moveMetaData(v, b, k)
 	}
-	if resumed := r.resumeSums(v, b); res.Succeeded() {
+	if resumed := r.resumeChecksums(v, b); res.Succeeded() {
 		res = resumed
 	}
 	switch {
 	case !res.Succeeded():
 		return res
-	case b.Sums == nil:
+	case b.Checksums == nil:
 		return control.Fail(genl.ErrDiskTooSmall, "The volume has grown meanwhile. Repeat the command.")
 	}
 	return succeedWith("The disk keeps checksums now. A block gets one when it is written, or when a scrub finds its copies equal.")
@@ -133,10 +133,10 @@ func (r *resource) addSums(v *volume, b *bind.Backing) control.Result {
 func (r *resource) moveMetaData(v *volume, b *bind.Backing, k *replication.Capacity) control.Result {
 	leaveRoomBeyond(b, k.MaxSize)
 	k.MaxSize = r.needsOf(v).Used
-	if res := r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k, IsTrial: true}); !res.Succeeded() {
+	if res := r.command(r.lifetime, &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k, IsTrial: true}); !res.Succeeded() {
 		return res
 	}
-	res := r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k, Asked: true})
+	res := r.command(r.lifetime, &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Capacity: k, Asked: true})
 	if res.Succeeded() || r.hasMetaDataAt(v, k) {
 		b.Adopt(k)
 		r.noteSize(v, b)
@@ -144,13 +144,13 @@ func (r *resource) moveMetaData(v *volume, b *bind.Backing, k *replication.Capac
 	return res
 }
 
-func (r *resource) forgetSums(v *volume, b *bind.Backing) control.Result {
-	if b.Sums == nil {
+func (r *resource) forgetChecksums(v *volume, b *bind.Backing) control.Result {
+	if b.Checksums == nil {
 		return succeedWith("The disk keeps no checksums.")
 	}
-	res := r.stopSums(v, b) // The old checksums stay as untrusted ones, which can still tell a corrupt copy from a good one.
+	res := r.stopChecksums(v, b) // The old checksums stay as untrusted ones, which can still tell a corrupt copy from a good one.
 	if res.Succeeded() {
-		res = r.resumeSums(v, b)
+		res = r.resumeChecksums(v, b)
 	}
 	if !res.Succeeded() {
 		return res
@@ -158,22 +158,22 @@ func (r *resource) forgetSums(v *volume, b *bind.Backing) control.Result {
 	return succeedWith("The disk has forgotten all its checksums. A block gets a new one when it is written, or when a scrub finds its copies equal.")
 }
 
-func (r *resource) removeSums(v *volume, b *bind.Backing) control.Result {
-	if !b.MD.Super.Seal.WantsSums() {
+func (r *resource) removeChecksums(v *volume, b *bind.Backing) control.Result {
+	if !b.MD.Super.ChecksumEpoch.WantsChecksums() {
 		if b.TakesOffer() {
-			if res := r.storeSeal(v, b, md.SealDeclined, 0); !res.Succeeded() {
+			if res := r.storeChecksumEpoch(v, b, md.ChecksumsDeclined, 0); !res.Succeeded() {
 				return res
 			}
 		}
 		return succeedWith("The disk keeps no checksums.")
 	}
-	if res := r.eraseSums(v, b); !res.Succeeded() {
+	if res := r.eraseChecksums(v, b); !res.Succeeded() {
 		return res
 	}
-	if res := r.storeSeal(v, b, md.SealDeclined, b.MD.Layout.MaxData); !res.Succeeded() {
+	if res := r.storeChecksumEpoch(v, b, md.ChecksumsDeclined, b.MD.Layout.MaxData); !res.Succeeded() {
 		return res
 	}
 	r.log.Info().Uint32("volume", v.number).Msg("the checksums of the disk were removed")
-	r.zeroRoomOfSums(v, b)
+	r.zeroRoomOfChecksums(v, b)
 	return succeedWith("The disk keeps no checksums any more. Once no disk does, the volume grows over their room.")
 }

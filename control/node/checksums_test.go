@@ -18,7 +18,7 @@ func (n *testNode) onMetaData(do func(*mdfile.File)) {
 	disk, err := os.OpenFile(n.file, os.O_RDWR, 0)
 	noError(n.t, err)
 	defer disk.Close()
-	f, err := mdfile.Open(mdfile.Place{Device: disk, Placement: md.Internal, Capacity: testSize})
+	f, err := mdfile.Open(mdfile.Location{Device: disk, Placement: md.Internal, Capacity: testSize})
 	noError(n.t, err)
 	do(f)
 }
@@ -27,10 +27,10 @@ func (n *testNode) onMetaData(do func(*mdfile.File)) {
 // the sectors of their area.
 func (n *testNode) withUsedChecksums() (from, end unit.Sector) {
 	n.onMetaData(func(f *mdfile.File) {
-		area, _ := mdfile.SumsArea(md.V09, f.Layout, mdfile.Needs{})
+		area, _ := mdfile.ChecksumsArea(md.V09, f.Layout, mdfile.Needs{})
 		from, end = unit.SectorsOf(area.Start), unit.SectorsOf(area.End)
 		f.Super.EffectiveSize = from
-		_, err := mdfile.CreateWithSums(f.Place, f.Super, 0, true, 5)
+		_, err := mdfile.CreateWithChecksums(f.Location, f.Super, 0, true, 5)
 		noError(n.t, err)
 	})
 	return from, end

@@ -33,7 +33,7 @@ const (
 
 var errSlow = fmt.Errorf("not all of it was written within %v", writeLimit)
 
-func (r *resource) writePatience() time.Duration {
+func (r *resource) writeStallTimeout() time.Duration {
 	if s := r.status(); s.SuspUser || s.SuspNoData {
 		return suspendedStall
 	}
@@ -43,7 +43,7 @@ func (r *resource) writePatience() time.Duration {
 // claimDevices has helper processes hold the block devices of vols exclusively, after all that
 // applications wrote has been written out. If that fails, nothing has changed, and the error says who
 // uses a device or what the writing waits for.
-func (r *resource) claimDevices(ctx context.Context, vols []*volume, patience time.Duration) (release func() error, err error) {
+func (r *resource) claimDevices(ctx context.Context, vols []*volume, timeout time.Duration) (release func() error, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, writeLimit, errSlow)
 	defer cancel()
 	ctx, cancel = whileServed(ctx, r.currentEngine(), forever)
@@ -69,9 +69,9 @@ func (r *resource) claimDevices(ctx context.Context, vols []*volume, patience ti
 		if _, err := driver.Info(ctx, v.dev.id); errors.Is(err, unix.ENODEV) {
 			continue // Another program has deleted the device.
 		}
-		f, err := driver.Claim(ctx, v.dev.id, patience)
+		f, err := driver.Claim(ctx, v.dev.id, timeout)
 		if err != nil {
-			return nil, errors.Join(r.explainStall(v, err, patience), release())
+			return nil, errors.Join(r.explainStall(v, err, timeout), release())
 		}
 		held = append(held, f)
 	}
@@ -81,11 +81,11 @@ func (r *resource) claimDevices(ctx context.Context, vols []*volume, patience ti
 // stalledError says what the writing of a page cache waits for.
 type stalledError struct{ error }
 
-func (r *resource) explainStall(v *volume, err error, patience time.Duration) error {
+func (r *resource) explainStall(v *volume, err error, timeout time.Duration) error {
 	if !errors.Is(err, frontend.ErrStalled) {
 		return err
 	}
-	return &stalledError{fmt.Errorf("%s has data to write, and for %v nothing was written: %s", ublk.BlockPath(v.dev.id), patience, r.whatIOWaitsFor(v))}
+	return &stalledError{fmt.Errorf("%s has data to write, and for %v nothing was written: %s", ublk.BlockPath(v.dev.id), timeout, r.whatIOWaitsFor(v))}
 }
 
 // writeOut writes out the page cache of the block devices, as far as that is possible. It does nothing

@@ -18,7 +18,7 @@ func (n *Node) ConfirmPrimary(name string) []control.Resource {
 	e, isPrimary := r.engine, r.role.primary()
 	r.mu.Unlock()
 	if e != nil && isPrimary {
-		ctx, cancel := context.WithTimeout(r.life, statusPatience)
+		ctx, cancel := context.WithTimeout(r.lifetime, statusTimeout)
 		defer cancel()
 		_, _ = e.Command(ctx, &replication.Command{Kind: replication.CmdRenewLeases}) // The facts tell of an engine that does not answer.
 	}

@@ -47,7 +47,7 @@ func (n *Node) DelPeer(ctx context.Context, p control.Peer) control.Result {
 		r.mu.Unlock()
 		r.keepPorts()
 		if !control.IsDown(ctx) {
-			r.dropRemovalByStranger()
+			r.dropRemovalByFormerPeer()
 		}
 		return r.commitChange()
 	})
@@ -114,7 +114,7 @@ func (n *Node) DelPath(ctx context.Context, p control.Peer, path control.Path) c
 func (n *Node) Connect(ctx context.Context, p control.Peer, parms genl.ConnectParms) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
 		r.measureGrownDisks(ctx)
-		r.dropRemovalByStranger()
+		r.dropRemovalByFormerPeer()
 		return r.commitIfSucceeded(r.connect(ctx, c, parms))
 	})
 }

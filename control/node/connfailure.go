@@ -18,16 +18,16 @@ const briefConnection = 5 * time.Second
 
 // connFailure is what the daemon remembers of a connection that is down, in order to tell the administrator. All but
 // replicatedUntil and breaks is forgotten when the connection is up again.
-type trouble struct {
-	cause      state.Cause // Why the connection is not up.
-	why        string      // The cause as a text for people.
-	apartSince uint64      // When the connection ended, in seconds since 1970; 0 if this daemon did not see it end.
-	splitSince uint64      // When a split brain was first found. This is kept if why changes later.
+type connFailure struct {
+	cause             state.Cause // Why the connection is not up.
+	why               string      // The cause as a text for people.
+	disconnectedSince uint64      // When the connection ended, in seconds since 1970; 0 if this daemon did not see it end.
+	splitSince        uint64      // When a split brain was first found. This is kept if why changes later.
 
-	// partedAt is when the nodes last replicated to each other, in seconds since 1970. They have to
+	// replicatedUntil is when the nodes last replicated to each other, in seconds since 1970. They have to
 	// connect in order to find a split brain, and such a connection does not count.
-	partedAt    uint64
-	connectedAt time.Time
+	replicatedUntil uint64
+	connectedAt     time.Time
 
 	breaks breaks
 
@@ -47,7 +47,7 @@ func isBreak(to state.Conn, cause state.Cause) bool {
 }
 
 func (b breaks) lately(now time.Time) breaks {
-	if now.Sub(b.last) >= logbook.Lately {
+	if now.Sub(b.last) >= logbook.ErrorWindow {
 		return breaks{}
 	}
 	return b
@@ -61,9 +61,9 @@ func (r *resource) noteConnection(t replication.Transition) {
 	}
 	r.serviceNotes.follow(uint32(peer), state.Conn(t.From), state.Conn(t.To), time.Now())
 	r.mu.Lock()
-	kept := &r.troubles[peer%maxNodes]
-	kept.note(state.Conn(t.From), state.Conn(t.To), t.Cause, t.Why, time.Now())
-	breaks := kept.breaks.count
+	failure := &r.connFailures[peer%maxNodes]
+	failure.note(state.Conn(t.From), state.Conn(t.To), t.Cause, t.Why, time.Now())
+	breaks := failure.breaks.count
 	r.mu.Unlock()
 	if t.Cause == state.CauseDamagedPacket && state.Conn(t.From) == state.Connected {
 		r.logDamagedPacket(uint32(peer), breaks)
@@ -82,31 +82,31 @@ func (r *resource) logDamagedPacket(peer, breaks uint32) {
 }
 
 // note records one change of the connection's state.
-func (kept *trouble) note(from, to state.Conn, cause state.Cause, why string, at time.Time) {
+func (failure *connFailure) note(from, to state.Conn, cause state.Cause, why string, at time.Time) {
 	now, split := uint64(at.Unix()), cause == state.CauseSplitBrain
 	twoPrimaries := cause == state.CauseTwoPrimaries
 	if from == state.Connected {
-		kept.apartSince = now
+		failure.disconnectedSince = now
 		if isBreak(to, cause) {
-			kept.breaks = breaks{kept.breaks.lately(at).count + 1, at, why}
+			failure.breaks = breaks{failure.breaks.lately(at).count + 1, at, why}
 		}
-		peerMayHaveRefused := kept.partedAt != 0 && to.Lost() && at.Sub(kept.connectedAt) < briefConnection
+		peerMayHaveRefused := failure.replicatedUntil != 0 && to.Lost() && at.Sub(failure.connectedAt) < briefConnection
 		if !split && !twoPrimaries && !peerMayHaveRefused {
-			kept.partedAt = now
+			failure.replicatedUntil = now
 		}
 	}
 	switch {
 	case to == state.Connected:
-		*kept = trouble{partedAt: kept.partedAt, connectedAt: at, breaks: kept.breaks}
+		*failure = connFailure{replicatedUntil: failure.replicatedUntil, connectedAt: at, breaks: failure.breaks}
 	case from == state.Disconnecting: // The transition before this one had the reason.
 	case why != "" && (to.Lost() || to == state.Disconnecting || to == state.StandAlone):
-		kept.cause, kept.why = cause, why
-		if kept.splitSince == 0 && split {
-			kept.splitSince = now
+		failure.cause, failure.why = cause, why
+		if failure.splitSince == 0 && split {
+			failure.splitSince = now
 		}
 	}
-	if kept.splitSince != 0 || twoPrimaries {
-		kept.apartSince = kept.partedAt
+	if failure.splitSince != 0 || twoPrimaries {
+		failure.disconnectedSince = failure.replicatedUntil
 	}
 }
 
@@ -114,35 +114,35 @@ func (kept *trouble) note(from, to state.Conn, cause state.Cause, why string, at
 func (r *resource) noteWhyNotConnected(peer uint8, cause state.Cause, why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	kept := &r.troubles[peer%maxNodes]
-	kept.cause, kept.why = cause, why
+	failure := &r.connFailures[peer%maxNodes]
+	failure.cause, failure.why = cause, why
 }
 
-// addTrouble adds to a snapshot why the connection is not up, and what to do. r.mu is held.
-func (r *resource) addTrouble(c *control.Connection) {
-	kept := &r.troubles[c.PeerNodeID%maxNodes]
-	c.Facts = genl.ConnectionFacts{Cause: kept.cause, Reason: fitNetlink(kept.why), ApartSince: kept.apartSince, SplitBrainSince: kept.splitSince}
-	broken := kept.breaks.lately(time.Now())
+// addConnFailure adds to a snapshot why the connection is not up, and what to do. r.mu is held.
+func (r *resource) addConnFailure(c *control.Connection) {
+	failure := &r.connFailures[c.PeerNodeID%maxNodes]
+	c.Facts = genl.ConnectionFacts{Cause: failure.cause, Reason: fitNetlink(failure.why), DisconnectedSince: failure.disconnectedSince, SplitBrainSince: failure.splitSince}
+	broken := failure.breaks.lately(time.Now())
 	c.Facts.Breaks, c.Facts.LastBreak = broken.count, fitNetlink(broken.why)
 	c.Stats.Why = c.Facts.Reason
 	if next := health.NextStepFor(r.name(), c); next != "" {
-		c.Stats.Why = fitNetlink(strings.TrimRight(kept.why, "!. ") + ". " + next)
+		c.Stats.Why = fitNetlink(strings.TrimRight(failure.why, "!. ") + ". " + next)
 	}
 }
 
 // logStalls logs once when a resync or a verify has come to a standstill. r.mu is held.
 func (r *resource) logStalls(c *replication.ConnStatus) {
-	kept := &r.troubles[c.Peer%maxNodes]
+	failure := &r.connFailures[c.Peer%maxNodes]
 	for i := range c.Devices {
 		p := &c.Devices[i]
 		switch still := time.Duration(p.StandsStill); {
-		case still < health.ResyncPatience:
-			delete(kept.stalled, p.Vol)
-		case !kept.stalled[p.Vol]:
-			if kept.stalled == nil {
-				kept.stalled = map[int]bool{}
+		case still < health.ResyncStallAfter:
+			delete(failure.stalled, p.Vol)
+		case !failure.stalled[p.Vol]:
+			if failure.stalled == nil {
+				failure.stalled = map[int]bool{}
 			}
-			kept.stalled[p.Vol] = true
+			failure.stalled[p.Vol] = true
 			r.log.Warn().EmbedObject(logbook.Shown).Int("volume", p.Vol).EmbedObject(r.peerFields(uint32(c.Peer))).
 				Stringer("state", p.Repl).Stringer("for", still.Round(time.Second)).
 				Msg("the resync or verify makes no progress: 'urbdadm health' says what it waits for")

@@ -19,7 +19,7 @@ import (
 func (n *testNode) awaitWhy(text string) {
 	n.t.Helper()
 	var why string
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if why = n.Snapshot()[0].Connections[0].Stats.Why; strings.Contains(why, text) {
 			return
 		}
@@ -97,13 +97,13 @@ func TestApartSince(t *testing.T) {
 		"two Primaries met first": {[]connection{long, {8000, 8000, state.Disconnecting, state.CauseTwoPrimaries}, finds}, 1000},
 		"before this daemon":      {[]connection{finds}, 0},
 	} {
-		var kept trouble
+		var failure connFailure
 		for _, k := range c.history {
-			kept.note(state.Connecting, state.Connected, state.CauseNone, "connected", time.Unix(k.begins, 0))
-			kept.note(state.Connected, k.to, k.cause, "any words", time.Unix(k.ends, 0))
+			failure.note(state.Connecting, state.Connected, state.CauseNone, "connected", time.Unix(k.begins, 0))
+			failure.note(state.Connected, k.to, k.cause, "any words", time.Unix(k.ends, 0))
 		}
-		if kept.apartSince != c.want {
-			t.Errorf("%s: apart since %d, want %d", name, kept.apartSince, c.want)
+		if failure.disconnectedSince != c.want {
+			t.Errorf("%s: apart since %d, want %d", name, failure.disconnectedSince, c.want)
 		}
 	}
 }
@@ -112,13 +112,13 @@ func TestApartSince(t *testing.T) {
 func TestBreaksGoByCause(t *testing.T) {
 	for cause, want := range map[state.Cause]uint32{
 		state.CauseTimeout: 1, state.CauseNetwork: 1, state.CauseNoRouteToHost: 1,
-		state.CauseAnew: 0, state.CausePeerCloses: 0, state.CauseTwoPrimaries: 0,
+		state.CauseReconnect: 0, state.CausePeerCloses: 0, state.CauseTwoPrimaries: 0,
 	} {
 		for _, why := range []string{"any words", "connecting anew", "connection reset by peer"} {
-			var kept trouble
-			kept.note(state.Connected, state.NetworkFailure, cause, why, time.Now())
-			if kept.breaks.count != want {
-				t.Errorf("cause %d with the text %q: %d breaks, want %d", cause, why, kept.breaks.count, want)
+			var failure connFailure
+			failure.note(state.Connected, state.NetworkFailure, cause, why, time.Now())
+			if failure.breaks.count != want {
+				t.Errorf("cause %d with the text %q: %d breaks, want %d", cause, why, failure.breaks.count, want)
 			}
 		}
 	}
@@ -128,14 +128,14 @@ func TestBreaksGoByCause(t *testing.T) {
 // must leave the connection alone, or "Nobody listens there" would replace the reason.
 func leftOverRetry(t *testing.T, r *resource, peer uint8) {
 	t.Helper()
-	withTurn := func(do func()) {
-		if err := r.takeTurn(r.life); err != nil {
+	withAdminLock := func(do func()) {
+		if err := r.lockAdmin(r.lifetime); err != nil {
 			t.Fatal(err)
 		}
-		defer r.endTurn()
+		defer r.unlockAdmin()
 		do()
 	}
-	withTurn(func() {
+	withAdminLock(func() {
 		r.mu.Lock()
 		r.peerRetries.backoff.First = 0
 		r.mu.Unlock()
@@ -145,7 +145,7 @@ func leftOverRetry(t *testing.T, r *resource, peer uint8) {
 		r.mu.Unlock()
 	})
 	for due := true; due; time.Sleep(time.Millisecond) {
-		withTurn(func() {
+		withAdminLock(func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			due = r.peerRetries.scheduled[peer]

@@ -16,16 +16,16 @@ import (
 func (r *resource) consentLimit() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Duration(max(r.opts.TwoPCTimeout, leastTwoPCTimeout)) * 100 * time.Millisecond / 2
+	return time.Duration(max(r.opts.TwoPCTimeout, minTwoPCTimeout)) * 100 * time.Millisecond / 2
 }
 
-// leastTwoPCTimeout is the lower bound of twopc-timeout for this purpose, in tenths of a second.
-const leastTwoPCTimeout = 50
+// minTwoPCTimeout is the lower bound of twopc-timeout for this purpose, in tenths of a second.
+const minTwoPCTimeout = 50
 
 // countOpeners asks the kernel whether any block device of the resource is open. It asks about all of them
 // at once.
 func (r *resource) countOpeners(peer uint8) replication.Openers {
-	ctx, cancel := context.WithTimeout(r.life, r.consentLimit())
+	ctx, cancel := context.WithTimeout(r.lifetime, r.consentLimit())
 	defer cancel()
 	var open atomic.Bool
 	var asking sync.WaitGroup

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/pause"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
@@ -23,7 +23,7 @@ var compareBackoff = pause.Backoff{First: 10 * time.Millisecond, Max: time.Secon
 
 // forBlock makes the handler of such a request. It retries work, with backoff, for as long as its comparisons are
 // interrupted.
-func forBlock[T any](n *Node, work func(*resource, context.Context, protocol.Block, mend.Range) (T, error)) func(string, protocol.Block) (T, error) {
+func forBlock[T any](n *Node, work func(*resource, context.Context, protocol.Block, repair.Range) (T, error)) func(string, protocol.Block) (T, error) {
 	return func(name string, b protocol.Block) (answer T, _ error) {
 		r, err := n.viewedResource(name)
 		if err != nil {
@@ -33,10 +33,10 @@ func forBlock[T any](n *Node, work func(*resource, context.Context, protocol.Blo
 		if err != nil {
 			return answer, err
 		}
-		ctx, cancel := context.WithTimeout(r.life, protocol.MendPatience)
+		ctx, cancel := context.WithTimeout(r.lifetime, protocol.RepairTimeout)
 		defer cancel()
 		for backoff := compareBackoff; ; {
-			if answer, err = work(r, ctx, b, block); !errors.Is(err, mend.ErrInterrupted) {
+			if answer, err = work(r, ctx, b, block); !errors.Is(err, repair.ErrInterrupted) {
 				return answer, err
 			}
 			if backoff.Wait(ctx) != nil {
@@ -47,34 +47,34 @@ func forBlock[T any](n *Node, work func(*resource, context.Context, protocol.Blo
 }
 
 // rangeOfBlock checks that a volume has a block. The last one may be short.
-func (r *resource) rangeOfBlock(b protocol.Block) (mend.Range, error) {
+func (r *resource) rangeOfBlock(b protocol.Block) (repair.Range, error) {
 	devices := r.status().Devices
 	i := slices.IndexFunc(devices, func(d replication.DeviceStatus) bool { return d.Vol == b.Volume })
 	switch {
 	case i < 0:
-		return mend.Range{}, fmt.Errorf("it has no volume %d", b.Volume)
+		return repair.Range{}, fmt.Errorf("it has no volume %d", b.Volume)
 	case b.Offset < 0 || b.Offset%unit.BlockSize != 0 || uint64(b.Offset) >= devices[i].Size.Bytes():
-		return mend.Range{}, fmt.Errorf("volume %d has no block at offset %d", b.Volume, b.Offset)
+		return repair.Range{}, fmt.Errorf("volume %d has no block at offset %d", b.Volume, b.Offset)
 	}
-	return mend.Range{Offset: uint64(b.Offset), Bytes: uint32(min(unit.BlockSize, devices[i].Size.Bytes()-uint64(b.Offset)))}, nil
+	return repair.Range{Offset: uint64(b.Offset), Bytes: uint32(min(unit.BlockSize, devices[i].Size.Bytes()-uint64(b.Offset)))}, nil
 }
 
 // findBlock returns the copy of a block that matches the given checksum, or nil if the good disks have other contents.
 // If the local copy is bad, the comparison makes the core notice that, and the usual repair follows. A view need not
 // wait for the repair.
-func (r *resource) findBlock(ctx context.Context, b protocol.Block, block mend.Range) ([]byte, error) {
+func (r *resource) findBlock(ctx context.Context, b protocol.Block, block repair.Range) ([]byte, error) {
 	fits := func(data []byte) bool {
-		return len(data) == checksum.BlockBytes && checksum.Of(data) == checksum.Sum(b.Sum)
+		return len(data) == checksum.BlockBytes && checksum.Of(data) == checksum.Sum(b.Checksum)
 	}
 	data, err := r.copiesOf(b.Volume).Find(ctx, block, fits)
-	if errors.Is(err, mend.ErrLost) {
+	if errors.Is(err, repair.ErrLost) {
 		err = fmt.Errorf("no disk in reach has a good copy. 'urbdadm health %s' says what to do, and 'urbdadm scrub %[1]s' lists all such blocks. "+
 			"'urbdadm checksums %[1]s/%d --copy-out %d --to FOLDER' gives you the bytes as they are", r.name(), b.Volume, b.Offset)
 	}
 	return data, err
 }
 
-func (r *resource) copiesOfBlock(ctx context.Context, b protocol.Block, block mend.Range) ([]protocol.Copy, error) {
+func (r *resource) copiesOfBlock(ctx context.Context, b protocol.Block, block repair.Range) ([]protocol.Copy, error) {
 	found, err := r.copiesOf(b.Volume).CopiesAsTheyAre(ctx, block)
 	view := scrubbedResource{r}.View()
 	var copies []protocol.Copy
@@ -83,14 +83,14 @@ func (r *resource) copiesOfBlock(ctx context.Context, b protocol.Block, block me
 		if name == "" {
 			name = fmt.Sprint("node-", c.Node)
 		}
-		copies = append(copies, protocol.Copy{Node: name, IsLocal: c.Node == view.Self, IsRotten: c.IsRotten, IsUnreadable: c.HasGaps, Data: c.Data})
+		copies = append(copies, protocol.Copy{Node: name, IsLocal: c.Node == view.Self, IsCorrupt: c.IsCorrupt, IsUnreadable: c.HasGaps, Data: c.Data})
 	}
 	return copies, err
 }
 
 // acceptBlock declares the local copy of a block good, if it is readable but fails its checksum, and no other copy is
 // good.
-func (r *resource) acceptBlock(ctx context.Context, b protocol.Block, block mend.Range) ([]protocol.Copy, error) {
+func (r *resource) acceptBlock(ctx context.Context, b protocol.Block, block repair.Range) ([]protocol.Copy, error) {
 	copies, err := r.copiesOfBlock(ctx, b, block)
 	own := slices.IndexFunc(copies, func(c protocol.Copy) bool { return c.IsLocal })
 	switch {
@@ -105,17 +105,17 @@ func (r *resource) acceptBlock(ctx context.Context, b protocol.Block, block mend
 		return nil, err
 	}
 	r.log.Warn().Int("volume", b.Volume).Int64("offset", b.Offset).Msg("an administrator has accepted a block that did not fit its checksum")
-	r.haveMended(volumeRange{b.Volume, block.Offset, block.Bytes})
+	r.requestRepair(volumeRange{b.Volume, block.Offset, block.Bytes})
 	return copies, nil
 }
 
 // requestRepair has the Primary repair a range, whether or not the local disk has listed it as bad. It does not block.
-func (r *resource) haveMended(bad volumeRange) {
+func (r *resource) requestRepair(bad volumeRange) {
 	s := r.status()
 	primary := slices.IndexFunc(s.Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary })
 	if s.Role == state.Primary {
-		r.mendSoon(bad)
+		r.queueRepair(bad)
 	} else if primary >= 0 {
-		go func() { _ = r.sendNote(r.life, s.Conns[primary].Peer, topicBadSector, bad) }() // The next read would ask again.
+		go func() { _ = r.sendNote(r.lifetime, s.Conns[primary].Peer, topicBadSector, bad) }() // The next read would ask again.
 	}
 }

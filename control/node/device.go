@@ -25,7 +25,7 @@ type blockDevice struct {
 	served       bool        // The current engine has the device's queue.
 	recovering   bool        // The device's recovery has begun, and END_USER_RECOVERY has not been sent yet.
 	stopped      bool        // The device has been stopped, and cannot be opened any more.
-	shape        shape       // This field is changed under the resource's mu.
+	geometry     geometry    // This field is changed under the resource's mu.
 	accessState  accessState // This field is changed under the resource's mu.
 	systemdReady bool        // systemd may use the device, because the resource has been Primary.
 	udevMayProbe bool        // udev may read the device's contents, which is allowed only on a Primary.
@@ -36,9 +36,9 @@ const recoveryFlags = uapi.FUserRecovery | uapi.FUserRecoveryReissue
 
 // These say how long the kernel may take to start a device, to stop one, and to clean up after a failure.
 const (
-	startPatience = 30 * time.Second
-	stopPatience  = 60 * time.Second
-	cleanPatience = 10 * time.Second
+	startTimeout   = 30 * time.Second
+	stopTimeout    = 60 * time.Second
+	cleanupTimeout = 10 * time.Second
 )
 
 func (r *resource) setDevice(v *volume, dev *blockDevice, tag uint64) {
@@ -85,7 +85,7 @@ func (r *resource) prepareDevice(ctx context.Context, v *volume) error {
 		r.pinSize(v, false)
 		return errors.Join(err, explainTakenMinor(ctx, driver, v, err))
 	}
-	r.setDevice(v, &blockDevice{id: int(info.DevID), shape: r.shapeFor(v, st)}, tag)
+	r.setDevice(v, &blockDevice{id: int(info.DevID), geometry: r.geometryFor(v, st)}, tag)
 	if err := r.configureDevice(ctx, driver, v, &info, lim); err != nil {
 		return errors.Join(fmt.Errorf("volume %d: %w", v.number, err), r.tearDownDevice(ctx, v))
 	}
@@ -117,7 +117,7 @@ func (r *resource) configureDevice(ctx context.Context, driver frontend.Driver, 
 	if err := r.writeJournal(); err != nil { // The next daemon has to know of the device before it appears.
 		return err
 	}
-	params, err := lim.Params(uint64(v.dev.shape.Size), info.MaxIOBufBytes)
+	params, err := lim.Params(uint64(v.dev.geometry.Size), info.MaxIOBufBytes)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (r *resource) startAndRegister(ctx context.Context, v *volume) error {
 	if err != nil {
 		return err
 	}
-	short, cancel := context.WithTimeout(ctx, startPatience)
+	short, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	err = r.currentEngine().WhileServed(short, func(ctx context.Context) error { return driver.Start(ctx, v.dev.id, os.Getpid()) })
 	if err != nil {
@@ -225,7 +225,7 @@ func (r *resource) registerDevice(driver frontend.Driver, v *volume) error {
 // removeUnusedDevice removes the block device of a volume if nobody has it open and its page cache can be
 // written out. After an error the volume may or may not have its device.
 func (r *resource) removeUnusedDevice(ctx context.Context, v *volume) error {
-	release, err := r.claimDevices(ctx, []*volume{v}, r.writePatience())
+	release, err := r.claimDevices(ctx, []*volume{v}, r.writeStallTimeout())
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func (r *resource) removeUnusedDevice(ctx context.Context, v *volume) error {
 
 // tearDownDevice stops and deletes a device, however far its creation has come.
 func (r *resource) tearDownDevice(ctx context.Context, v *volume) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	return errors.Join(r.stopDevice(ctx, v), r.deleteDevice(ctx, v))
 }
@@ -254,7 +254,7 @@ func (r *resource) stopDevice(ctx context.Context, v *volume) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, stopPatience)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if err := driver.Stop(ctx, v.dev.id); err != nil && !errors.Is(err, unix.ENODEV) {
 		return err

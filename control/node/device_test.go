@@ -153,7 +153,7 @@ func TestEngineDies(t *testing.T) {
 	n := loneNode(t)
 	must(t, "primary", n.Primary(context.Background(), "r", false))
 	r := n.find("r")
-	for death := range deathsKept {
+	for death := range maxCrashes {
 		d := n.live(100)
 		before := r.currentEngine()
 		n.ublk.mu.Lock()
@@ -162,7 +162,7 @@ func TestEngineDies(t *testing.T) {
 		d.queue.Go(&enginetest.Call{Op: replication.OpRead, Sector: 0, Data: make([]byte, 4096), Done: func(int32) {}})
 		<-before.Dead()
 		n.Snapshot() // It has to answer while there is no engine.
-		if death == deathsKept-1 {
+		if death == maxCrashes-1 {
 			break
 		}
 	}
@@ -260,7 +260,7 @@ func TestPhysicalBlock(t *testing.T) {
 			t.Errorf("above physical blocks of %d bytes the device has %+v", lower, l)
 		}
 	}
-	of05, fresh := shape{Size: 8, LogicalBlock: 512, PhysicalBlock: 512}, shape{Size: 8, LogicalBlock: 512, PhysicalBlock: 4096}
+	of05, fresh := geometry{Size: 8, LogicalBlock: 512, PhysicalBlock: 512}, geometry{Size: 8, LogicalBlock: 512, PhysicalBlock: 4096}
 	if !of05.suits(fresh) {
 		t.Error("an upgrade would replace a device")
 	}

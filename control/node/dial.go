@@ -46,7 +46,7 @@ type dialing struct {
 	cancel      context.CancelFunc
 	takenPath   route.Path    // The path that was taken; zero until the attempt has succeeded.
 	lanes       *lanes.Bundle // It is nil unless the connection uses several paths at once.
-	keys        *keyKeeper    // It is nil unless the connection is encrypted, and uses one path.
+	keys        *keyRenewer   // It is nil unless the connection is encrypted, and uses one path.
 	witness     *link.Link    // It is nil unless the peer is a witness.
 	isEncrypted bool
 }
@@ -111,7 +111,7 @@ func (r *resource) redial() {
 // dial connects to a peer.
 func (r *resource) dial(ctx context.Context, peer uint8) (*engine.Streams, error) {
 	r.publish() // The events of the last connection name its path, which is about to be forgotten.
-	r.awaitKeyKeeper(peer)
+	r.awaitKeyRenewer(peer)
 	r.pauseBeforeDial(ctx, peer)
 	for r.awaitMembership(ctx, peer); ctx.Err() == nil; r.awaitMembership(ctx, peer) {
 		if s, stale, err := r.dialOnce(ctx, peer); !stale {
@@ -145,9 +145,9 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 		params.Balance = &lanes.Options{PingInt: time.Duration(net.PingInt) * time.Second, KeyBytes: keyBytes(), Changed: func() { r.n.publisher.changed(r.name()) }}
 	}
 	dialer := bind.TCP{Connector: &r.n.connector, Params: func(uint8) (tcp.Params, error) { return params, nil }}
-	var keys *keyKeeper
+	var keys *keyRenewer
 	dialer.Encrypted = func(res *tcp.Result) *transport.Renewal {
-		keys = r.newKeyKeeper(peer, took, res)
+		keys = r.newKeyRenewer(peer, took, res)
 		return keys.renewal
 	}
 	if d.plan.net.Witness != "" {
@@ -198,20 +198,20 @@ func (r *resource) dialParams(ctx context.Context, peer uint8, p *dialPlan) tcp.
 	var tls *ktls.Options
 	if net.TLS {
 		tls = &ktls.Options{Keys: tlsKeys(net), Files: ktls.ConfigFiles, Peer: net.Name, Timeout: tenth(net.Timeout),
-			Met: func(m *ktls.Meeting) { r.noteHandshake(peer, m) }}
+			OnHandshake: func(m *ktls.HandshakeInfo) { r.noteHandshake(peer, m) }}
 	}
 	r.n.ownKey.Await(ctx)
 	return tcp.Params{
 		Paths:      p.paths,
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
 		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, AnySecret: p.anySecret, Roams: p.roams, TLS: tls, Encryption: p.encryption(),
-		ExcusesSecret: r.knownPeers.ExcusesSecret(), Key: r.n.ownKey.Latest, Memory: peerMemory{r, uint32(peer), net.Name}, Resource: r.name(),
+		WaivesSecret: r.knownPeers.WaivesSecret(), Key: r.n.ownKey.Latest, KeyStore: peerMemory{r, uint32(peer), net.Name}, Resource: r.name(),
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 124, Features: wire.FeaturesOfUrbd, PrefersLevel101: r.prefersLevel101(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),
 		Trouble: func(err error) {
 			r.noteWhyNotConnected(peer, bind.CauseOf(err), err.Error())
-			r.hearOfRemoval(r.peerName(uint32(peer)), err)
+			r.onRemovalNotice(r.peerName(uint32(peer)), err)
 		},
 		Log: r.log.With().EmbedObject(r.peerFields(uint32(peer))).Logger(),
 	}
@@ -227,7 +227,7 @@ func (r *resource) keepPorts() {
 	closed := n.closed
 	n.mu.Unlock()
 	var ports []netip.AddrPort
-	if !closed && r.life.Err() == nil {
+	if !closed && r.lifetime.Err() == nil {
 		ports = r.wantedPorts()
 	}
 	n.connector.KeepFor(r, ports)

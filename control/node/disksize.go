@@ -36,7 +36,7 @@ func (r *resource) volumeName(number uint32) string { return fmt.Sprintf("%s/%d"
 // that refuses such a connection, and the peer does not send its reason. But it has sent the size of its volume.
 //
 // Two blank disks agree on the smaller size. So a peer without data counts only once the connection is StandAlone.
-func (r *resource) explainSmallDisk(out *control.Resource, c *control.Connection, said engine.Said) {
+func (r *resource) explainSmallDisk(out *control.Resource, c *control.Connection, said engine.PeerInfo) {
 	for _, d := range out.Devices {
 		told := said.Volumes[uint16(d.Volume)]
 		isFinal := c.Info.State == genl.StandAlone || c.Info.State != genl.Connected && told.Disk > state.Inconsistent

@@ -64,9 +64,9 @@ func (r *resource) addSecretFacts(out *control.Resource, s *replication.Status) 
 		}
 		f, secret := &c.Facts, c.Net.SharedSecret
 		isRemembered := r.remembers(c.PeerNodeID, &c.Net)
-		f.SecretIsUnchecked = hasUncheckedSecret(&c.Net) && r.knownPeers.ExcusesSecret() && !isRemembered
+		f.SecretIsUnchecked = hasUncheckedSecret(&c.Net) && r.knownPeers.WaivesSecret() && !isRemembered
 		f.SecretIsPublic, f.SecretIsGuessable = option.IsExampleSecret(secret), secret != "" && isGuessable(secret)
-		f.TakesAnybody = secret == "" && !c.Net.TLS && !isRemembered
+		f.AcceptsAnyPeer = secret == "" && !c.Net.TLS && !isRemembered
 		f.IsAccepted = r.knownPeers.IsAccepted(c.PeerNodeID)
 		f.IsKernel = slices.ContainsFunc(s.Conns, func(k replication.ConnStatus) bool {
 			return uint32(k.Peer) == c.PeerNodeID && k.State == state.Connected && k.Release < release.Oldest

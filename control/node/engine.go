@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/health/logbook"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 )
@@ -57,36 +57,36 @@ func (r *resource) startEngine() error {
 		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), AskSize: true, AskAccess: true, AskOpeners: true, Report: true,
 		KeepsVotes: r.n.keepsVotes(), KeepsGeneration: r.n.keepsVotes(), LocalFlush: r.n.cfg.LocalFlush,
 	})
-	if info, err := os.Lstat(r.notebookFile()); err == nil && !info.Mode().IsRegular() {
-		_ = os.Remove(r.notebookFile()) // It holds no requests. If it cannot be removed, the next call fails.
+	if info, err := os.Lstat(r.requestJournalFile()); err == nil && !info.Mode().IsRegular() {
+		_ = os.Remove(r.requestJournalFile()) // It holds no requests. If it cannot be removed, the next call fails.
 	}
-	notebook, err := engine.OpenNotebook(r.notebookFile(), notedVolumes, int(r.n.cfg.Depth), !r.noCrashSuspected)
+	requestJournal, err := engine.OpenRequestJournal(r.requestJournalFile(), journalledVolumes, int(r.n.cfg.Depth), !r.noCrashSuspected)
 	if err != nil {
 		return err
 	}
-	r.takeRoleFromNotes(notebook)
-	shown, doubted, first := notebook.Shown(), notebook.DoubtedCaches(), core.Status()
-	if notebook.WasDamaged() {
-		r.log.Error().Str("file", r.notebookFile()).Msg("the request journal of the last engine is damaged, so only the journal of the resource counts. Check this machine's memory")
+	r.restoreRole(requestJournal)
+	shown, suspect, first := requestJournal.Shown(), requestJournal.SuspectCaches(), core.Status()
+	if requestJournal.WasDamaged() {
+		r.log.Error().Str("file", r.requestJournalFile()).Msg("the request journal of the last engine is damaged, so only the journal of the resource counts. Check this machine's memory")
 		for _, v := range r.volumeList() {
-			doubted = append(doubted, int(v.number))
+			suspect = append(suspect, int(v.number))
 		}
 	}
 	e, err := engine.Start(engine.Config{
-		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
-		Tracer: r.onTransitions, Reported: r.onStatesReported, Died: r.onEngineDied, Refused: r.onRefusedRequest, Digest: bind.Digest, Resize: r.onPeerResize, Knock: r.onKnock,
-		StoreVote: r.storeVote, DiskError: r.onDiskError, Mismatch: r.onMismatch, SumCache: r.n.sumCache, Note: r.onNote,
-		SumsLack:        func(vol uint16) { r.scrubs.SumsLack(uint32(vol)) },
+		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), RequestJournal: requestJournal,
+		Tracer: r.onTransitions, Reported: r.onStatesReported, Died: r.onEngineDied, Refused: r.onRefusedRequest, Digest: bind.Digest, Resize: r.onPeerResize, AccessQuery: r.onAccessQuery,
+		StoreVote: r.storeVote, DiskError: r.onDiskError, Mismatch: r.onMismatch, ChecksumCache: r.n.checksumCache, Note: r.onNote,
+		NeedsBackfill:   func(vol uint16) { r.scrubs.ChecksumsMissing(uint32(vol)) },
 		SaveOverwritten: func(vol uint16, blocks []engine.Overwritten) { r.saveOverwritten(first.NodeID, vol, blocks) },
 	})
 	if err != nil {
-		return errors.Join(err, notebook.Close())
+		return errors.Join(err, requestJournal.Close())
 	}
 	r.n.publisher.mu.Lock()
 	r.publishLocked() // An engine that has died may have left reports.
 	r.releaseEventsLocked()
 	r.mu.Lock()
-	r.engine, r.notebook, r.notedExposures, r.doubtedCaches, r.noCrashSuspected = e, notebook, shown, doubted, false
+	r.engine, r.requestJournal, r.journalledExposures, r.suspectCaches, r.noCrashSuspected = e, requestJournal, shown, suspect, false
 	r.mu.Unlock()
 	r.published.status = first
 	r.n.publisher.mu.Unlock()
@@ -100,9 +100,11 @@ func (r *resource) startEngine() error {
 // journalledVolumes is how many volumes the request journal has space for. Each takes 4 KiB at the usual queue depth.
 // The requests of further volumes are not journalled, so such a request could crash one engine after the other until
 // the resource is given up.
-const notedVolumes = 64
+const journalledVolumes = 64
 
-func (r *resource) notebookFile() string { return kept.Notebook.Path(r.n.cfg.RunDir, r.name()) }
+func (r *resource) requestJournalFile() string {
+	return statefile.RequestJournal.Path(r.n.cfg.RunDir, r.name())
+}
 
 // closeAfterEngine closes the backing devices and the request journal of an engine that has ended.
 func (r *resource) closeAfterEngine(wasStopped bool) error {
@@ -110,9 +112,9 @@ func (r *resource) closeAfterEngine(wasStopped bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var err error
-	if r.notebook != nil {
-		err = r.notebook.Close()
-		r.notebook = nil
+	if r.requestJournal != nil {
+		err = r.requestJournal.Close()
+		r.requestJournal = nil
 	}
 	for _, v := range r.volumes {
 		if v.dev != nil {
@@ -149,7 +151,7 @@ func (r *resource) statusVia(method func(*engine.Engine, context.Context) (*repl
 	r.mu.Lock()
 	e, last := r.engine, r.lastStatus
 	r.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), statusPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
 	if e != nil {
 		s, err := method(e, ctx)
@@ -169,12 +171,12 @@ func (r *resource) statusVia(method func(*engine.Engine, context.Context) (*repl
 	return last
 }
 
-const statusPatience = 5 * time.Second
+const statusTimeout = 5 * time.Second
 
 // logUnresponsive logs where the thread of an engine is stuck that does not answer. Nothing in the
 // resource makes progress without that thread.
 func (r *resource) logUnresponsive(e *engine.Engine) {
-	ev := r.log.Error().EmbedObject(logbook.Note).Dur("after", statusPatience).Int("thread", e.Thread())
+	ev := r.log.Error().EmbedObject(logbook.Note).Dur("after", statusTimeout).Int("thread", e.Thread())
 	for _, name := range []string{"syscall", "wchan", "stack"} {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/%s", e.Thread(), name))
 		if err == nil {
@@ -215,55 +217,55 @@ func (r *resource) onRefusedRequest(vol uint16, q engine.Request) {
 // A request that crashes the engine does so twice, and the third engine fails it. Two such requests therefore cause no
 // delay. More crashes than that have another cause.
 const (
-	deathsFree  = 4
-	deathsKept  = 6
-	deathsSpan  = time.Minute
-	deathsPause = 2 * time.Second
+	crashesWithoutDelay = 4
+	maxCrashes          = 6
+	crashWindow         = time.Minute
+	restartDelay        = 2 * time.Second
 )
 
 // replaceEngine starts a new engine in the place of one that has died. If engines die often it pauses first,
 // and in the end it gives up.
 func (r *resource) replaceEngine(why error) {
-	wait, givenUp := r.countDeath(time.Now())
+	wait, givenUp := r.countCrash(time.Now())
 	if givenUp {
-		r.log.Error().Err(why).Msgf("engine died for the %dth time within %v: given up. I/O waits; find out why, then restart the daemon", deathsKept, deathsSpan)
+		r.log.Error().Err(why).Msgf("engine died for the %dth time within %v: given up. I/O waits; find out why, then restart the daemon", maxCrashes, crashWindow)
 	} else {
 		r.log.Error().Err(why).Dur("pause", wait).Msg("engine died: starting another")
 	}
-	if !r.sleep(r.life, wait) || r.takeTurn(r.life) != nil {
+	if !r.sleep(r.lifetime, wait) || r.lockAdmin(r.lifetime) != nil {
 		return
 	}
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	if err := r.closeAfterEngine(false); err != nil {
 		r.log.Warn().Err(err).Msg("what the dead engine had")
 	}
 	if givenUp {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.life, time.Minute)
+	ctx, cancel := context.WithTimeout(r.lifetime, time.Minute)
 	defer cancel()
-	if err := r.rebuild(ctx); err != nil && r.life.Err() == nil {
+	if err := r.rebuild(ctx); err != nil && r.lifetime.Err() == nil {
 		r.log.Error().Err(err).Msg("the engine could not be replaced: I/O waits until the daemon is restarted")
 	}
 }
 
 // countCrash records the crash of an engine. It returns how long to wait before the next engine starts, and whether the
 // resource is given up instead.
-func (r *resource) countDeath(now time.Time) (wait time.Duration, givenUp bool) {
+func (r *resource) countCrash(now time.Time) (wait time.Duration, givenUp bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	recent := r.engineDeaths[:0]
-	for _, t := range r.engineDeaths {
-		if now.Sub(t) < deathsSpan {
+	recent := r.engineCrashes[:0]
+	for _, t := range r.engineCrashes {
+		if now.Sub(t) < crashWindow {
 			recent = append(recent, t)
 		}
 	}
-	r.engineDeaths = append(recent, now)
-	switch n := len(r.engineDeaths); {
-	case n >= deathsKept:
+	r.engineCrashes = append(recent, now)
+	switch n := len(r.engineCrashes); {
+	case n >= maxCrashes:
 		return 0, true
-	case n > deathsFree:
-		return deathsPause, false
+	case n > crashesWithoutDelay:
+		return restartDelay, false
 	}
 	return 0, false
 }

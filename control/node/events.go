@@ -35,7 +35,7 @@ type published struct {
 // While the daemon starts, nobody waits for the answer to a command, and I/O does wait. So the reports stay with the engine
 // until the resource is rebuilt. Each step of each resource would otherwise queue for the publisher's mutex.
 func (r *resource) publish() {
-	if r.isUnseen.Load() {
+	if r.isUnpublished.Load() {
 		return
 	}
 	p := &r.n.publisher
@@ -95,7 +95,7 @@ func (r *resource) publishReport(report engine.Report) {
 		}
 		batches = append(batches, pathsFirst(control.Diff(before, tree))...)
 		r.published.tree, r.published.status = &tree[0], s
-		r.followReach(s, report.Lost)
+		r.trackConnectedPeers(s, report.Lost)
 	}
 	if report.Lost {
 		r.log.Warn().Msg("states changed faster than they could be published: listeners of events2 have missed some, and are told so")

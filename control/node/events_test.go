@@ -98,7 +98,7 @@ func TestEventsWaitForTheDeviceOfANewSize(t *testing.T) {
 	must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, controltest.NewDeviceConf()))
 	must(t, "attach", n.Attach(ctx, 100, disk))
 	r := n.find("r")
-	if err := r.takeTurn(ctx); err != nil { // So the devices cannot be looked after yet.
+	if err := r.lockAdmin(ctx); err != nil { // So the devices cannot be looked after yet.
 		t.Fatal(err)
 	}
 	told := make(chan struct{}, 1)
@@ -122,6 +122,6 @@ func TestEventsWaitForTheDeviceOfANewSize(t *testing.T) {
 	if !held || len(told) > 0 {
 		t.Fatal("the state was published before the device had its size")
 	}
-	r.endTurn()
+	r.unlockAdmin()
 	<-told
 }

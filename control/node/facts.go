@@ -26,13 +26,13 @@ func (n *Node) Examine(name string) []control.Resource {
 	} else if r := n.find(name); r != nil {
 		all = append(all, r)
 	}
-	var look *folderLook
+	var check *folderCheck
 	if len(all) > 0 && n.keepsVotes() {
-		look = n.lookAtVotes() // It runs while the engines are asked.
+		check = n.checkVoteFolder() // It runs while the engines are asked.
 	}
 	examined := n.snapshotsWith(all, (*resource).examine)
-	if look != nil {
-		n.addVoteFacts(look, examined)
+	if check != nil {
+		n.addVoteFacts(check, examined)
 	}
 	for i := range examined { // Only the first resource carries the log entries that concern the whole node.
 		examined[i].Facts.Logged = logbook.Encode(n.cfg.Logbook.Entries(examined[i].Name, i == 0, time.Now()))
@@ -58,7 +58,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	out.Facts.Scrubs = r.scrubFacts()
 	out.Facts.Restore = r.restoreFacts(s)
 	r.removal.addFacts(&out.Facts)
-	r.addCutVerifies(&out)
+	r.addInterruptedVerifies(&out)
 	r.addUserFacts(&out.Facts, s)
 	if back, why := r.recoveryState(); back != nil {
 		select {
@@ -72,7 +72,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	}
 	for i := range x.Volumes {
 		addVolumeFacts(&out, &x.Volumes[i])
-		addSumsFacts(&out, &x.Volumes[i])
+		addChecksumsFacts(&out, &x.Volumes[i])
 	}
 	for i := range s.Devices {
 		r.addBadSectorFacts(&out, &s.Devices[i])
@@ -85,7 +85,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	for i := range s.Conns {
 		if c := out.Connection(uint32(s.Conns[i].Peer)); c != nil {
 			c.Facts.MetAsPrimary = s.Conns[i].MetAsPrimary
-			c.Facts.LacksScrubs = c.Info.State == genl.Connected && !s.Conns[i].AnswersLooks
+			c.Facts.LacksScrubs = c.Info.State == genl.Connected && !s.Conns[i].AnswersComparisons
 			addLastVerifies(c, &s.Conns[i])
 			r.addVoteNote(c, s.Conns[i].Release)
 		}
@@ -95,7 +95,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	}
 	for i := range out.Connections {
 		c := &out.Connections[i]
-		said := x.Said[uint8(c.PeerNodeID)]
+		said := x.PeerInfo[uint8(c.PeerNodeID)]
 		c.Facts.LastRole, c.Facts.PrimaryReturns = genl.Role(said.Role), said.PrimaryReturns
 		c.Facts.Reason = fitNetlink(c.Facts.Reason + bothValues(c.Facts.Cause, &c.Net, &said.Protocol))
 		addLinkFacts(&c.Facts, x.Links[uint8(c.PeerNodeID)])
@@ -141,12 +141,12 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 		return // The volume is being added or removed.
 	}
 	d.Facts = genl.DeviceFacts{RequestWaitsMs: milliseconds(v.RequestWaits), DiskWaitsMs: milliseconds(v.DiskWaits),
-		WantsSums: v.WantsSums, Room: uint64(v.Room), UnzeroedEnd: uint64(v.UnzeroedEnd), History: v.History, Slots: uint32(v.Slots), FreeSlots: uint32(v.FreeSlots),
+		WantsChecksums: v.WantsChecksums, Room: uint64(v.Room), UnzeroedEnd: uint64(v.UnzeroedEnd), History: v.History, Slots: uint32(v.Slots), FreeSlots: uint32(v.FreeSlots),
 		VotesPresent: uint32(v.Votes.Present), Votes: uint32(v.Votes.All),
 		OthersSurviveLoss: v.Votes.OthersSurviveLoss, OthersSurviveDown: v.Votes.OthersSurviveDown, Replaced: v.Replaced,
 		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable, WritesLost: v.WritesLost,
 		VoteUnstored: v.VoteUnstored, VoteLost: v.VoteLost, SlowRequests: uint32(v.SlowDisk.Times), SlowRequestMs: milliseconds(v.SlowDisk.Took)}
-	d.Facts.AbsentDisksAreExcused = v.AbsentDisksAreExcused
+	d.Facts.AbsentDisksAreExcluded = v.AbsentDisksAreExcluded
 	if v.ConfirmedAt != 0 {
 		d.Facts.Confirmed, d.Facts.ConfirmedMsAgo = true, milliseconds(v.ConfirmedAgo)+1
 	}
@@ -155,7 +155,7 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 			f := &c.PeerDevice(d.Volume).Facts
 			f.WantsRecord = p.WantsRecord
 			f.SilentMs, f.InStateMs, f.Room = milliseconds(p.Silent), milliseconds(p.InState), uint64(p.Room)
-			f.NoSlot, f.Decisive, f.Yielding = p.NoSlot, p.Decisive, p.Yielding
+			f.NoSlot, f.Decisive, f.IsThrottled = p.NoSlot, p.Decisive, p.Yielding
 			f.VoteUnstored, f.VoteLost = p.VoteUnstored, p.VoteLost
 		}
 	}
@@ -168,11 +168,11 @@ func (r *resource) addBadSectorFacts(out *control.Resource, s *replication.Devic
 	}
 	f := &d.Facts
 	faults := r.scrubs.Faults(d.Volume)
-	f.MendedRot, f.MendedUnreadable, f.DamagedSums, f.LastFault = faults.Rotten, faults.Unreadable, faults.DamagedSums, uint64(max(faults.Last, 0))
-	f.UnreadableCount, f.BadPlaces = uint32(len(s.Unreadable)), uint32(s.BadPlaces)
+	f.RepairedCorrupt, f.RepairedUnreadable, f.DamagedChecksums, f.LastFault = faults.Corrupt, faults.Unreadable, faults.DamagedChecksums, uint64(max(faults.Last, 0))
+	f.UnreadableCount, f.BadLocations = uint32(len(s.Unreadable)), uint32(s.BadRanges)
 	for i, span := range s.Unreadable[:min(len(s.Unreadable), len(f.Unreadable)/2)] {
 		f.Unreadable[2*i], f.Unreadable[2*i+1] = uint64(span.From), uint64(span.End-span.From)
-		f.RottenRanges |= bit(slices.Contains(s.Rotten, span)) << i
+		f.CorruptRanges |= bit(slices.Contains(s.Corrupt, span)) << i
 	}
 }
 

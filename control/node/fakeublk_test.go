@@ -288,14 +288,14 @@ func (u *fakeUblk) WentLive(id int) (major, minor uint32, err error) {
 	return 259, uint32(id), err
 }
 
-func (u *fakeUblk) Claim(ctx context.Context, id int, patience time.Duration) (func() error, error) {
+func (u *fakeUblk) Claim(ctx context.Context, id int, timeout time.Duration) (func() error, error) {
 	u.mu.Lock()
 	h := u.busy[id]
 	u.mu.Unlock()
 	if h != nil {
 		return nil, &ublk.BusyError{Path: ublk.BlockPath(id), Holders: h}
 	}
-	if err := u.WriteOut(ctx, id, patience); err != nil {
+	if err := u.WriteOut(ctx, id, timeout); err != nil {
 		return nil, err
 	}
 	u.mu.Lock()
@@ -314,7 +314,7 @@ func (u *fakeUblk) Claim(ctx context.Context, id int, patience time.Duration) (f
 const stall = 100 * time.Millisecond
 
 func (u *fakeUblk) WriteOut(_ context.Context, id int, told time.Duration) error {
-	wait := patience
+	wait := timeout
 	if told == suspendedStall {
 		wait = stall
 	}
@@ -374,8 +374,8 @@ func (u *fakeUblk) Unused(_ context.Context, id int) error {
 	return nil
 }
 
-func (u *fakeUblk) Idle(ctx context.Context, id int, patience time.Duration) error {
-	return u.WriteOut(ctx, id, patience)
+func (u *fakeUblk) Idle(ctx context.Context, id int, timeout time.Duration) error {
+	return u.WriteOut(ctx, id, timeout)
 }
 
 func (u *fakeUblk) SetReadOnly(ctx context.Context, id int, readOnly bool) error {

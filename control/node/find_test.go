@@ -35,7 +35,7 @@ func (h *eventLog) take(batch []control.Event) {
 // await returns the events of a resource when there are n of them.
 func (h *eventLog) await(t *testing.T, name string, n int) []string {
 	t.Helper()
-	end := time.After(patience)
+	end := time.After(timeout)
 	for {
 		h.mu.Lock()
 		is := h.events[name]

@@ -65,7 +65,7 @@ func (r *resource) allowOpensAgain(ctx context.Context) {
 		if r.isPrimary() {
 			return control.OK()
 		}
-		res := r.command(r.life, &replication.Command{Kind: replication.CmdEndReading, Force: true})
+		res := r.command(r.lifetime, &replication.Command{Kind: replication.CmdEndReading, Force: true})
 		if res.Succeeded() {
 			r.reading.Store(false)
 			r.setRole(secondary)
@@ -111,7 +111,7 @@ func (r *resource) forceRemoveDevices(ctx context.Context) error {
 			errs = appendError(errs, r.stopDevice(ctx, v))
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	for _, v := range vols {
 		if v.dev != nil && v.dev.stopped {
@@ -124,7 +124,7 @@ func (r *resource) forceRemoveDevices(ctx context.Context) error {
 // demoteOutdatedPrimary forces a suspended Primary to become Secondary, after other nodes have gone on
 // without it. byRecord says that the core knows this from the record, and not from a handshake.
 func (r *resource) demoteOutdatedPrimary(byRecord bool) {
-	res := r.n.change(r.life, r.name(), func(r *resource) control.Result {
+	res := r.n.change(r.lifetime, r.name(), func(r *resource) control.Result {
 		isFresh := false
 		s := r.statusVia(func(e *engine.Engine, ctx context.Context) (*replication.Status, error) {
 			s, err := e.Status(ctx)
@@ -138,7 +138,7 @@ func (r *resource) demoteOutdatedPrimary(byRecord bool) {
 		if byRecord && isFresh && !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Replaced }) {
 			return control.Result{Code: genl.NoError} // The other node's promotion has been withdrawn (rule Withdrawal).
 		}
-		return r.demote(r.life, true)
+		return r.demote(r.lifetime, true)
 	})
 	if !res.Succeeded() {
 		r.log.Error().EmbedObject(logbook.Note).Strs("why", res.Info).

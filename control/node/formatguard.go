@@ -24,9 +24,9 @@ import (
 // file system that the kernel mounts still does, because it relies only on what it has read itself. Its requests have a
 // flag that no program can set (see openers.Trap), so the daemon need not see any process.
 
-// blindFor is how long a refused read keeps programs from promoting the node. A storage driver may queue a mkfs behind
+// formatGuardPeriod is how long a refused read keeps programs from promoting the node. A storage driver may queue a mkfs behind
 // others for minutes.
-const blindFor = 10 * time.Minute
+const formatGuardPeriod = 10 * time.Minute
 
 // noteRefusedRead starts or extends the format guard of a volume. It is called before the reader gets its error, so
 // that the journal has the guard for the next daemon too.
@@ -37,28 +37,28 @@ func (r *resource) noteRefusedRead(v *volume) {
 	const step = time.Second // A scan has many reads, and the journal is written for the first.
 	now := sinceBoot()
 	r.mu.Lock()
-	isNews := r.refusedIO.blindUntil[v.number] < now+blindFor
+	isNews := r.refusedIO.guardedUntil[v.number] < now+formatGuardPeriod
 	if isNews {
-		r.refusedIO.setBlindUntil(v.number, now+blindFor+step)
+		r.refusedIO.setGuardedUntil(v.number, now+formatGuardPeriod+step)
 	}
 	r.mu.Unlock()
 	if isNews {
-		r.journalWithoutTurn()
+		r.updateJournal()
 	}
 }
 
-func (io *refusedIO) setBlindUntil(vol uint32, until time.Duration) {
-	if io.blindUntil == nil {
-		io.blindUntil = map[uint32]time.Duration{}
+func (io *refusedIO) setGuardedUntil(vol uint32, until time.Duration) {
+	if io.guardedUntil == nil {
+		io.guardedUntil = map[uint32]time.Duration{}
 	}
-	io.blindUntil[vol] = until
+	io.guardedUntil[vol] = until
 }
 
 // forgetRefusedReads ends the format guard of all volumes. It is called at a promotion, which writes the journal.
 func (r *resource) forgetRefusedReads() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.refusedIO.blindUntil = nil
+	r.refusedIO.guardedUntil = nil
 }
 
 // forgetFileSystems discards the evidence that a kernel file system uses the devices. It is called when the volumes are
@@ -69,26 +69,26 @@ func (r *resource) forgetFileSystems() {
 	}
 }
 
-// refuseBlindWriter refuses a promotion for the user of a minor if a volume may have looked blank although it has data.
+// refusePossibleFormat refuses a promotion for the user of a minor if a volume may have looked blank although it has data.
 // All volumes count, because a Primary lets each of them be written.
-func (r *resource) refuseBlindWriter(minor uint32) control.Result {
+func (r *resource) refusePossibleFormat(minor uint32) control.Result {
 	volumes, now := r.volumeList(), sinceBoot()
 	r.mu.Lock()
-	blind := slices.DeleteFunc(slices.Clone(volumes), func(v *volume) bool { return r.refusedIO.blindUntil[v.number] <= now })
+	guarded := slices.DeleteFunc(slices.Clone(volumes), func(v *volume) bool { return r.refusedIO.guardedUntil[v.number] <= now })
 	r.mu.Unlock()
-	if len(blind) == 0 || r.n.socketPath(minor) != "" || r.isUsedByFileSystem(minor) {
+	if len(guarded) == 0 || r.n.socketPath(minor) != "" || r.isUsedByFileSystem(minor) {
 		return control.OK()
 	}
 	// If the core refuses the promotion anyway, the writer gets the core's reason, and may wait for that to go away.
 	if rv := r.status().MayWrite; !rv.OK() {
 		return control.Code(genl.RetCode(rv))
 	}
-	if blind = slices.DeleteFunc(blind, r.beginsWithZeroes); len(blind) == 0 {
+	if guarded = slices.DeleteFunc(guarded, r.beginsWithZeroes); len(guarded) == 0 {
 		return control.OK()
 	}
-	r.noteRefusedRead(blind[0]) // This extends the guard, so that a program which keeps trying does not outlast it.
+	r.noteRefusedRead(guarded[0]) // This extends the guard, so that a program which keeps trying does not outlast it.
 	return control.Fail(genl.ErrInvalidRequest, "a read of volume %d was refused, so the volume may have looked blank although it has data: "+
-		"mount it, or run 'urbdadm primary %s' and look at it again", blind[0].number, r.name())
+		"mount it, or run 'urbdadm primary %s' and look at it again", guarded[0].number, r.name())
 }
 
 // isUsedByFileSystem reports whether the kernel has read a file system on a minor since a program was last seen to
@@ -106,7 +106,7 @@ func (r *resource) isUsedByFileSystem(minor uint32) bool {
 // beginsWithZeroes reports whether the first MiB of a volume really is blank. A new volume may then be formatted in
 // spite of the guard.
 func (r *resource) beginsWithZeroes(v *volume) bool {
-	const looked = 1 << 20
+	const probedBytes = 1 << 20
 	isGood := func(d replication.DeviceStatus) bool { return d.Vol == int(v.number) && d.Disk == state.UpToDate }
 	if !slices.ContainsFunc(r.status().Devices, isGood) {
 		return false
@@ -117,14 +117,14 @@ func (r *resource) beginsWithZeroes(v *volume) bool {
 	}
 	isZero := make(chan bool, 1)
 	go func() { // The disk may hang.
-		head := make([]byte, looked)
+		head := make([]byte, probedBytes)
 		_, err := data.ReadAt(head, 0)
-		isZero <- errors.Join(err, data.Close()) == nil && bytes.Count(head, []byte{0}) == looked
+		isZero <- errors.Join(err, data.Close()) == nil && bytes.Count(head, []byte{0}) == probedBytes
 	}()
 	select {
 	case is := <-isZero:
 		return is
-	case <-time.After(samplePatience):
+	case <-time.After(sampleTimeout):
 		return false
 	}
 }

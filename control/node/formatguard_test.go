@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// lookedAtInVain returns a Secondary that has refused a read while its peer wrote a first block and was Primary.
-func lookedAtInVain(t *testing.T, first []byte) *testNode {
+// afterRefusedRead returns a Secondary that has refused a read while its peer wrote a first block and was Primary.
+func afterRefusedRead(t *testing.T, first []byte) *testNode {
 	a, b := syncedPair(t)
 	for at := uint64(0); at < 1<<20; at += 64 << 10 {
 		noError(t, a.live(100).queue.Write(sectors(at/512), make([]byte, 64<<10), false))
@@ -27,12 +27,12 @@ func lookedAtInVain(t *testing.T, first []byte) *testNode {
 func TestWriterAfterRefusedRead(t *testing.T) {
 	t.Parallel()
 	data, format := bytes.Repeat([]byte{1}, 4096), bytes.Repeat([]byte{2}, 4096)
-	b := lookedAtInVain(t, data)
+	b := afterRefusedRead(t, data)
 	for _, try := range []string{"first", "second", "restart"} {
 		if try == "restart" {
 			b.stop()
 			b.restart()
-			noError(t, b.Settle(t.Context()))
+			noError(t, b.AwaitRecovery(t.Context()))
 		}
 		b.await("a Secondary, and a writable device", func(d genl.DeviceInfo, c genl.ConnectionInfo, p genl.PeerDeviceInfo) bool {
 			return c.Role == genl.RoleSecondary && upToDate(d, c, p) && established(d, c, p) && !b.ublk.IsReadOnly(101)
@@ -49,6 +49,6 @@ func TestWriterAfterRefusedRead(t *testing.T) {
 
 func TestBlankVolumeIsFormattedAfterRefusedRead(t *testing.T) {
 	t.Parallel()
-	b := lookedAtInVain(t, make([]byte, 4096))
+	b := afterRefusedRead(t, make([]byte, 4096))
 	noError(t, b.live(101).queue.Write(0, bytes.Repeat([]byte{2}, 4096), false))
 }

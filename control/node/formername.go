@@ -8,8 +8,8 @@ import (
 
 	"github.com/urbd/urbd/control/node/internal/journal"
 	"github.com/urbd/urbd/internal/backup/unfinished"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file moves a resource's files to its new name, after the configuration has renamed it while it was down. The
@@ -19,7 +19,7 @@ import (
 // adoptFormerFiles checks whether the disk that a command is about to attach belonged to another name, and closes the
 // disk unless the attach may go on. isRecreated says that another resource object has replaced r. The caller holds the
 // admin lock.
-func (r *resource) sortOutFiles(ctx context.Context, v *volume, o *openedDisk) (isRenewed bool, err error) {
+func (r *resource) adoptFormerFiles(ctx context.Context, v *volume, o *openedDisk) (isRecreated bool, err error) {
 	if o.err != nil || o.admission == nil {
 		return false, nil
 	}
@@ -31,13 +31,13 @@ func (r *resource) sortOutFiles(ctx context.Context, v *volume, o *openedDisk) (
 	if err != nil {
 		return false, err
 	}
-	return true, r.renew(ctx, move)
+	return true, r.recreate(ctx, move)
 }
 
 // planMove returns a function that moves the resource's files as the disk's history requires, or nil if they stay.
 func (r *resource) planMove(a *knowndisks.Admission) (move func() error, _ error) {
 	n, name := r.n, r.name()
-	lasting := kept.Roots{kept.VarLib: n.cfg.VarLib} // urbdadm has just written the files in the run directory.
+	lasting := statefile.Roots{statefile.VarLib: n.cfg.VarLib} // urbdadm has just written the files in the run directory.
 	hasMinor := func(minor uint32) bool { return r.volumeByMinor(minor) != nil }
 	lacksMinor := func(minor uint32) bool { return !hasMinor(minor) }
 	switch {
@@ -70,7 +70,7 @@ func (r *resource) isUnused() bool {
 }
 
 // recreate removes an unused resource, calls between, and creates the resource again as it was configured.
-func (r *resource) renew(ctx context.Context, between func() error) error {
+func (r *resource) recreate(ctx context.Context, between func() error) error {
 	n, k := r.n, r.record()
 	r.remove()
 	failed := between()

@@ -14,15 +14,15 @@ import (
 
 // geometry is the size and the limits that the kernel was told for a device. It is zero if the device was made by an
 // older daemon that did not journal them.
-type shape struct {
+type geometry struct {
 	Size                               unit.Sector
 	LogicalBlock, PhysicalBlock, MaxIO uint32
 	MaxDiscard                         uint64
 }
 
-// leastPhysicalBlock is what one checksum covers. mkfs.xfs and LUKS take their sector from the physical block, and then
+// minPhysicalBlock is what one checksum covers. mkfs.xfs and LUKS take their sector from the physical block, and then
 // write only whole blocks. Peers are still told the block of the lower disk.
-const leastPhysicalBlock = checksum.BlockBytes
+const minPhysicalBlock = checksum.BlockBytes
 
 // deviceLimits returns the limits of a volume's block device. q combines those of the backing device with
 // those of the peers that have been connected.
@@ -33,7 +33,7 @@ const leastPhysicalBlock = checksum.BlockBytes
 // volume is in use. A flush costs nothing on a disk without a cache.
 func deviceLimits(c *control.DeviceConf, q *replication.QueueLimits) ublk.Limits {
 	l := ublk.Limits{
-		LogicalBlock: max(q.LogicalBlock, c.BlockSize, 512), PhysicalBlock: max(q.PhysicalBlock, leastPhysicalBlock),
+		LogicalBlock: max(q.LogicalBlock, c.BlockSize, 512), PhysicalBlock: max(q.PhysicalBlock, minPhysicalBlock),
 		IOMin: q.IOMin, IOOpt: q.IOOpt, MaxIO: q.MaxBIO,
 		MaxWriteZeroes: uint64(q.MaxZeroes), VolatileCache: true,
 	}
@@ -47,22 +47,22 @@ func deviceLimits(c *control.DeviceConf, q *replication.QueueLimits) ublk.Limits
 	return l
 }
 
-func (r *resource) shapeFor(v *volume, st *replication.DeviceStatus) shape {
+func (r *resource) geometryFor(v *volume, st *replication.DeviceStatus) geometry {
 	l := deviceLimits(&v.conf, &st.Limits)
-	return shape{st.Size, l.LogicalBlock, l.PhysicalBlock, l.BufBytes(r.n.cfg.MaxIO), l.MaxDiscard}
+	return geometry{st.Size, l.LogicalBlock, l.PhysicalBlock, l.BufBytes(r.n.cfg.MaxIO), l.MaxDiscard}
 }
 
 // suits reports whether an existing device of geometry s can be kept, given that a new device would get the geometry
 // want. A device is not replaced merely because its limits on the size of requests are lower than necessary, or because
 // it was made before minPhysicalBlock applied.
-func (s shape) suits(want shape) bool {
-	return s.Size == want.Size && s.LogicalBlock == want.LogicalBlock && max(s.PhysicalBlock, leastPhysicalBlock) >= want.PhysicalBlock &&
+func (s geometry) suits(want geometry) bool {
+	return s.Size == want.Size && s.LogicalBlock == want.LogicalBlock && max(s.PhysicalBlock, minPhysicalBlock) >= want.PhysicalBlock &&
 		s.MaxIO <= want.MaxIO && s.MaxDiscard <= want.MaxDiscard && (s.MaxDiscard == 0) == (want.MaxDiscard == 0)
 }
 
-// removeMisfitDevice removes the unused device of a Secondary if its size or limits no longer suit the
+// removeMismatchedDevice removes the unused device of a Secondary if its size or limits no longer suit the
 // volume. That happens when a peer has connected or another disk has been attached.
-func (r *resource) removeMisfitDevice(ctx context.Context, v *volume) error {
+func (r *resource) removeMismatchedDevice(ctx context.Context, v *volume) error {
 	if v.dev == nil || r.isPrimary() && !v.dev.stopped || r.awaitsThrownOutClients(v) {
 		return nil
 	}
@@ -82,14 +82,14 @@ func (r *resource) removeMisfitDevice(ctx context.Context, v *volume) error {
 		return r.removeBlankDevice(ctx, v)
 	}
 	st, err := r.sizedStatus(v)
-	if err != nil || v.dev.shape.suits(r.shapeFor(v, st)) || r.n.uses([]*resource{r})[v.minor].Open {
+	if err != nil || v.dev.geometry.suits(r.geometryFor(v, st)) || r.n.uses([]*resource{r})[v.minor].Open {
 		return nil
 	}
-	r.log.Info().Uint32("volume", v.number).Interface("from", v.dev.shape).Interface("to", r.shapeFor(v, st)).Msg("block device is made anew")
+	r.log.Info().Uint32("volume", v.number).Interface("from", v.dev.geometry).Interface("to", r.geometryFor(v, st)).Msg("block device is made anew")
 	return r.removeUnusedDevice(ctx, v)
 }
 
-const misfitMessage = "a volume's size or block size has changed: close its device, which is then made anew"
+const geometryChangedMessage = "a volume's size or block size has changed: close its device, which is then made anew"
 
 // devicesFit reports whether the volumes can serve every request that their devices may issue.
 func (r *resource) devicesFit() bool {
@@ -98,10 +98,10 @@ func (r *resource) devicesFit() bool {
 	defer r.mu.Unlock()
 	for _, v := range r.volumes {
 		for _, st := range s.Devices {
-			if st.Vol != int(v.number) || st.Size == 0 || v.dev == nil || v.dev.shape.Size == 0 {
+			if st.Vol != int(v.number) || st.Size == 0 || v.dev == nil || v.dev.geometry.Size == 0 {
 				continue
 			}
-			if has := v.dev.shape; has.Size > st.Size || has.LogicalBlock < st.Limits.LogicalBlock {
+			if has := v.dev.geometry; has.Size > st.Size || has.LogicalBlock < st.Limits.LogicalBlock {
 				return false
 			}
 		}
@@ -113,7 +113,9 @@ func (r *resource) devicesFit() bool {
 // blank, which means that it has a size of zero. The device then grows, or is made anew if the driver
 // cannot resize it.
 
-func (d *blockDevice) isBlank() bool { return d != nil && d.shape.Size == 0 && d.shape != shape{} }
+func (d *blockDevice) isBlank() bool {
+	return d != nil && d.geometry.Size == 0 && d.geometry != geometry{}
+}
 
 // blankDiscard is the largest discard that every peer accepts, in bytes. A blank device gets this limit,
 // because the limits of a device cannot be changed later.
@@ -157,7 +159,7 @@ func (r *resource) refuseIfBlank() control.Result {
 		if _, err := r.sizedStatus(v); err != nil {
 			return control.Code(genl.SSNoUpToDateDisk)
 		}
-		return control.Fail(genl.SSInTransientState, misfitMessage)
+		return control.Fail(genl.SSInTransientState, geometryChangedMessage)
 	}
 	return control.OK()
 }

@@ -40,14 +40,14 @@ func (r *resource) noteResyncHandler(c *connection, notRun bool) {
 
 func (r *resource) retryAfterHandler(c *connection, due *time.Timer) {
 	select {
-	case <-r.life.Done():
+	case <-r.lifetime.Done():
 		return
 	case <-due.C:
 	}
-	if r.takeTurn(r.life) != nil {
+	if r.lockAdmin(r.lifetime) != nil {
 		return
 	}
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	r.mu.Lock()
 	x := &r.handlerRetries[c.peer]
 	isDue := x.due == due
@@ -57,6 +57,6 @@ func (r *resource) retryAfterHandler(c *connection, due *time.Timer) {
 	r.mu.Unlock()
 	if isDue && r.connectionTo(c.peer) == c && c.wanted && r.standsAlone(uint8(c.peer)) {
 		r.log.Info().EmbedObject(r.peerFields(c.peer)).Msg("a handler before the resync could not be run: the peer is tried again")
-		r.connect(r.life, c, genl.ConnectParms{})
+		r.connect(r.lifetime, c, genl.ConnectParms{})
 	}
 }

@@ -45,8 +45,8 @@ func (h *handlers) Run(k replication.Handler) int {
 	if end.Output != "" {
 		ev = ev.Str("output", end.Output)
 	}
-	ev.Msg("handler ended") // judgeHandler logs a failure once more, for health.
-	r.judgeHandler(k.Name, end.Exit)
+	ev.Msg("handler ended") // checkHandlerExit logs a failure once more, for health.
+	r.checkHandlerExit(k.Name, end.Exit)
 	if c != nil && strings.HasPrefix(k.Name, "before-resync-") {
 		r.noteResyncHandler(c, wasNotRun(&end))
 	}
@@ -64,9 +64,9 @@ const notExecutable = 126
 
 var failedHandler = logbook.Finding.About(logbook.Handler).Then("Correct the section 'handlers' of the configuration, or the program that it names.")
 
-// judgeHandler logs an error if a handler could not be run, or if fence-peer has not fenced. Other exit codes are a
+// checkHandlerExit logs an error if a handler could not be run, or if fence-peer has not fenced. Other exit codes are a
 // handler's way to say no.
-func (r *resource) judgeHandler(name string, exit int) {
+func (r *resource) checkHandlerExit(name string, exit int) {
 	const firstFenced, lastFenced = 3, 7 // The answers of fence-peer that DRBD defines.
 	isFencing := name == "fence-peer"
 	switch {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -21,7 +21,7 @@ import (
 // daemon calls it while the old one still serves them, which shortens the pause.
 func (n *Node) Prepare(ctx context.Context) error {
 	n.ownKey.Await(ctx) // A first key is stored now, and not later while I/O waits.
-	files, err := filepath.Glob(kept.Udev.Path(n.cfg.RunDir, "*"))
+	files, err := filepath.Glob(statefile.Udev.Path(n.cfg.RunDir, "*"))
 	if err != nil || len(files) == 0 {
 		return err
 	}
@@ -38,7 +38,7 @@ func (n *Node) ExpectSuccessor() {
 	var settling sync.WaitGroup
 	defer settling.Wait()
 	for _, r := range n.resourceList() {
-		settling.Go(func() { r.settleSums(r.life) })
+		settling.Go(func() { r.flushChecksums(r.lifetime) })
 	}
 	if n.knownDisks == nil {
 		return
@@ -54,20 +54,20 @@ func (n *Node) ExpectSuccessor() {
 	}()
 	select {
 	case <-noted:
-	case <-time.After(statusPatience): // The folder of the records may hang, and an upgrade works without them.
+	case <-time.After(statusTimeout): // The folder of the records may hang, and an upgrade works without them.
 	}
 }
 
 // checksumFlushTimeout is how long a detach or an upgrade waits for flushChecksums. The engine writes the rest when it
 // releases a disk.
-const sumsPatience = 5 * time.Second
+const checksumFlushTimeout = 5 * time.Second
 
 // flushChecksums has the cached checksums written to disk while I/O still goes on.
-func (r *resource) settleSums(ctx context.Context) {
+func (r *resource) flushChecksums(ctx context.Context) {
 	if e := r.currentEngine(); e != nil {
-		ctx, cancel := context.WithTimeout(ctx, sumsPatience)
+		ctx, cancel := context.WithTimeout(ctx, checksumFlushTimeout)
 		defer cancel()
-		_ = e.SettleSums(ctx) // An error only makes the pause longer.
+		_ = e.SettleChecksums(ctx) // An error only makes the pause longer.
 	}
 }
 
@@ -78,7 +78,7 @@ func (n *Node) CheckHungDisks() error {
 		if e == nil {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(r.life, statusPatience)
+		ctx, cancel := context.WithTimeout(r.lifetime, statusTimeout)
 		isHeld, _ := e.IsHeldByDisk(ctx) // An engine that does not answer is a reason for an upgrade, and none against it.
 		cancel()
 		if isHeld {
@@ -100,7 +100,7 @@ func (n *Node) endViews() {
 
 // leaveAll stops resources for the next daemon, in parallel. After ErrStuck it may be called again for the same
 // resources.
-func leaveAll(all []*resource, patience time.Duration) error {
+func leaveAll(all []*resource, timeout time.Duration) error {
 	errs := make([]error, len(all))
 	var stopping sync.WaitGroup
 	for i, r := range all {
@@ -114,8 +114,8 @@ func leaveAll(all []*resource, patience time.Duration) error {
 	select {
 	case <-stopped:
 		return errors.Join(errs...)
-	case <-time.After(patience):
-		return fmt.Errorf("%w within %v: its disk has I/O in flight that does not end", ErrStuck, patience)
+	case <-time.After(timeout):
+		return fmt.Errorf("%w within %v: its disk has I/O in flight that does not end", ErrStuck, timeout)
 	}
 }
 
@@ -127,7 +127,7 @@ func (r *resource) leaveToNextDaemon() error {
 	rest := time.Now()
 	err := r.stop()
 	r.keepPorts()
-	r.bequeathChanges()
+	r.handOverChanges()
 	r.awaitVoteStore()
 	r.log.Info().Dur("came_to_rest_ms", rest.Sub(begin)).Dur("ended_ms", time.Since(rest)).Msg("left to the next daemon")
 	return err
@@ -143,9 +143,9 @@ func (r *resource) handOver() {
 	if e == nil {
 		return
 	}
-	ctx, cancel := whileServed(context.Background(), e, longestRest)
+	ctx, cancel := whileServed(context.Background(), e, maxDrainTime)
 	defer cancel()
-	go r.awaitStandstill(ctx, cancel)
+	go r.awaitStall(ctx, cancel)
 	r.noteAbsent()
 	r.drainSockets(ctx)
 	defer r.freezeSockets(ctx)
@@ -194,7 +194,7 @@ func sinceBoot() time.Duration {
 // AwaitRecovery waits until all that Recover has begun is done, so that the block devices of Primaries are served
 // again. If ctx ends first, the error says what each resource waits for. If resources are named, it waits only for
 // those.
-func (n *Node) Settle(ctx context.Context, only ...string) error {
+func (n *Node) AwaitRecovery(ctx context.Context, only ...string) error {
 	all := n.resourceList()
 	var errs []error
 	for _, r := range all {

@@ -50,9 +50,9 @@ func TestHandOver(t *testing.T) {
 			a.ublk.mu.Unlock()
 		}
 		a.restart()
-		ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 2*timeout)
 		defer cancel()
-		if err := a.Settle(ctx); err != nil {
+		if err := a.AwaitRecovery(ctx); err != nil {
 			t.Fatal(err)
 		}
 		again()
@@ -87,9 +87,9 @@ func TestUpgradeLeavesTheNoteOfADiskAlone(t *testing.T) {
 	defer before.Close()
 	n.stop()
 	n.restart()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*timeout)
 	defer cancel()
-	noError(t, n.Settle(ctx))
+	noError(t, n.AwaitRecovery(ctx))
 	was, errWas := before.Stat()
 	is, errIs := os.Stat(file)
 	text, err := os.ReadFile(file)
@@ -163,22 +163,22 @@ func TestAbsentPeerIsNotAwaited(t *testing.T) {
 	if err := n.Recover(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Settle(ctx); err != nil {
+	if err := n.AwaitRecovery(ctx); err != nil {
 		t.Fatal(err)
 	}
 	n.live(100)
 }
 
 // The error of Settle says what a resource waits for.
-func TestSettleSaysWhy(t *testing.T) {
+func TestAwaitRecoverySaysWhy(t *testing.T) {
 	a, b := syncedPair(t)
 	a.stop()
 	b.await("loss of the peer", disconnected)
 	must(t, "primary", b.Primary(context.Background(), "r", true))
 	a.restart()
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(timeout); ; {
 		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
-		err := a.Settle(ctx)
+		err := a.AwaitRecovery(ctx)
 		cancel()
 		if err != nil && strings.Contains(err.Error(), "split brain") {
 			return
@@ -233,9 +233,9 @@ func TestQueueNobodyTook(t *testing.T) {
 	if err := n.Recover(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	if err := n.Settle(ctx); err != nil {
+	if err := n.AwaitRecovery(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if d := n.ublk.device(100); d.queue != nil {

@@ -55,8 +55,8 @@ type testNode struct {
 
 const testSize = 24 << 20
 
-// patience is how long tests wait for something that happens at once unless the machine is busy.
-const patience = 30 * time.Second
+// timeout is how long tests wait for something that happens at once unless the machine is busy.
+const timeout = 30 * time.Second
 
 func init() { zerolog.TimeFieldFormat = zerolog.TimeFormatUnixMs }
 
@@ -89,8 +89,8 @@ func newTestNode(t *testing.T, id uint32) *testNode {
 	if err := os.WriteFile(file, bytes.Repeat([]byte{byte(0xa0 + id)}, testSize), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	shape := md.Shape{MaxPeers: 1, Ring: actlog.Ring{Stripes: 1, StripeBlocks: 8}, BytesPerBit: 4096}
-	if err := bindtest.Create(bind.Place{Data: file, Placement: md.Internal}, md.V09, shape); err != nil {
+	geometry := md.Shape{MaxPeers: 1, Ring: actlog.Ring{Stripes: 1, StripeBlocks: 8}, BytesPerBit: 4096}
+	if err := bindtest.Create(bind.Location{Data: file, Placement: md.Internal}, md.V09, geometry); err != nil {
 		t.Fatal(err)
 	}
 	n := &testNode{t: t, dir: dir, file: file, id: id, ublk: newFakeUblk()}
@@ -182,7 +182,7 @@ func loneNode(t *testing.T) *testNode {
 func syncedPair(t *testing.T) (a, b *testNode) {
 	t.Helper()
 	a, b = newTestNode(t, 0), newTestNode(t, 1)
-	a.grace = patience // The peer will come, however late.
+	a.grace = timeout // The peer will come, however late.
 	pa, pb := tcptest.Addr(t), tcptest.Addr(t)
 	a.up(pa, pb)
 	b.up(pb, pa)
@@ -199,7 +199,7 @@ func syncedPair(t *testing.T) (a, b *testNode) {
 // await waits until ok accepts the states of the first device, connection and peer device.
 func (n *testNode) await(what string, ok func(d genl.DeviceInfo, c genl.ConnectionInfo, p genl.PeerDeviceInfo) bool) {
 	n.t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for time.Now().Before(deadline) {
 		r := n.Snapshot()[0]
 		if ok(r.Devices[0].Info, r.Connections[0].Info, r.Connections[0].PeerDevices[0].Info) {
@@ -230,7 +230,7 @@ func standAlone(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo)
 // live waits until the block device of the minor is served.
 func (n *testNode) live(minor int) *fakeDevice {
 	n.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
 		if d := n.ublk.device(minor); d != nil && d.queue != nil && d.info.State == uapi.DevLive {
 			return d
 		}

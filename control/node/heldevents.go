@@ -13,8 +13,8 @@ import (
 // for the connection, as wait-connect does, then finds a device of the new size. Otherwise it might find the old
 // device, or no device.
 
-// longestHold is how long events wait for a block device at most.
-const longestHold = 5 * time.Second
+// maxEventDelay is how long events wait for a block device at most.
+const maxEventDelay = 5 * time.Second
 
 // heldEvents has the reports that listeners have not been told of yet. The publisher's mu guards it.
 type heldEvents struct {
@@ -29,7 +29,7 @@ type heldEvents struct {
 func (r *resource) holdsBack(report engine.Report) bool {
 	h := &r.published.held
 	if h.timer == nil && h.commands == 0 && slices.ContainsFunc(report.States, r.resizesASecondary) {
-		h.timer = time.AfterFunc(longestHold, r.releaseEvents)
+		h.timer = time.AfterFunc(maxEventDelay, r.releaseEvents)
 		r.reconcileSoon()
 	}
 	if h.timer != nil {

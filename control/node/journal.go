@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/control/node/internal/journal"
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/health/logbook"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/procfs"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -22,9 +22,9 @@ func (r *resource) record() journal.Record {
 		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary, Staleness: uint8(r.staleness)}
 	for _, v := range r.volumes {
 		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed,
-			LeftBehind: v.comeback.disk, Hangs: v.comeback.hangs, HungAt: v.comeback.hungAt, BlindUntil: r.refusedIO.blindUntil[v.number]}
+			HungDisk: v.reattach.disk, Hangs: v.reattach.hangs, HungAt: v.reattach.hungAt, FormatGuardUntil: r.refusedIO.guardedUntil[v.number]}
 		if v.dev != nil {
-			x.Shape, x.Dropped = journal.Shape(v.dev.shape), r.isJournalledAsDropped(v)
+			x.Geometry, x.Dropped = journal.Geometry(v.dev.geometry), r.isJournalledAsDropped(v)
 		}
 		k.Volumes = append(k.Volumes, x)
 	}
@@ -37,7 +37,7 @@ func (r *resource) record() journal.Record {
 // record returns a copy of what the journal keeps of a connection. The paths of an encrypted connection go
 // into fields of their own, where release 0.6 expects them.
 func (c *connection) record() journal.Connection {
-	k := journal.Connection{Peer: c.peer, Net: c.net, Paths: slices.Clone(c.paths), PDs: maps.Clone(c.peerDeviceConfs), Connect: c.wanted, Absent: c.absentAt, AnySecret: c.anySecret}
+	k := journal.Connection{Peer: c.peer, Net: c.net, Paths: slices.Clone(c.paths), PeerDevices: maps.Clone(c.peerDeviceConfs), Connect: c.wanted, Absent: c.absentAt, AnySecret: c.anySecret}
 	if c.net.TLS {
 		k.Paths, k.TLSPaths = nil, k.Paths
 	} else if c.net.RequireEncryption || c.net.Witness != "" {
@@ -52,20 +52,20 @@ func (r *resource) load(k journal.Record) {
 	r.predecessorKeptNoVotes = !k.Votes
 	for _, v := range k.Volumes {
 		nv := &volume{number: v.Number, minor: v.Minor, conf: v.Conf, disk: v.Disk, tag: v.Tag, exposed: v.Exposed,
-			comeback: comeback{disk: v.LeftBehind, hangs: v.Hangs, hungAt: v.HungAt}}
+			reattach: reattachState{disk: v.HungDisk, hangs: v.Hangs, hungAt: v.HungAt}}
 		if v.Tag != 0 {
-			nv.dev = &blockDevice{id: int(v.Minor), shape: shape(v.Shape), dropped: v.Dropped}
+			nv.dev = &blockDevice{id: int(v.Minor), geometry: geometry(v.Geometry), dropped: v.Dropped}
 		}
-		r.refusedIO.setBlindUntil(v.Number, v.BlindUntil)
+		r.refusedIO.setGuardedUntil(v.Number, v.FormatGuardUntil)
 		r.volumes = append(r.volumes, nv)
 	}
 	for _, c := range k.Conns {
 		r.notePeerName(c.Peer, c.Net.Name)
-		if c.PDs == nil {
-			c.PDs = map[uint32]control.PeerDeviceConf{}
+		if c.PeerDevices == nil {
+			c.PeerDevices = map[uint32]control.PeerDeviceConf{}
 		}
 		r.conns = append(r.conns, &connection{peer: c.Peer, net: c.Net, paths: slices.Concat(c.Paths, c.TLSPaths, c.EncryptedPaths),
-			peerDeviceConfs: c.PDs, wanted: c.Connect, absentAt: c.Absent, anySecret: c.AnySecret})
+			peerDeviceConfs: c.PeerDevices, wanted: c.Connect, absentAt: c.Absent, anySecret: c.AnySecret})
 	}
 }
 
@@ -81,7 +81,7 @@ func recordedRole(k *journal.Record) role {
 	return secondary
 }
 
-func (r *resource) journalFile() string { return kept.Journal.Path(r.n.cfg.RunDir, r.name()) }
+func (r *resource) journalFile() string { return statefile.Journal.Path(r.n.cfg.RunDir, r.name()) }
 
 // writeJournal writes the record of the resource.
 func (r *resource) writeJournal() error {
@@ -107,16 +107,16 @@ func (r *resource) journalExposed(s *replication.Status) {
 	}
 	r.mu.Unlock()
 	if changed {
-		r.journalWithoutTurn()
+		r.updateJournal()
 	}
 }
 
 // updateJournal writes the record of the resource, unless the resource is being stopped. The caller need not hold the
 // admin lock.
-func (r *resource) journalWithoutTurn() {
+func (r *resource) updateJournal() {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()
-	if r.life.Err() != nil { // The resource is gone, and removeRecord may have removed its file already.
+	if r.lifetime.Err() != nil { // The resource is gone, and removeRecord may have removed its file already.
 		return
 	}
 	if err := r.writeRecord(); err != nil {
@@ -128,7 +128,7 @@ func (r *resource) journalWithoutTurn() {
 func (r *resource) removeRecord() {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()
-	for _, err := range []error{journal.Remove(r.journalFile()), atomicfile.RemoveVolatile(r.notebookFile())} {
+	for _, err := range []error{journal.Remove(r.journalFile()), atomicfile.RemoveVolatile(r.requestJournalFile())} {
 		if err != nil {
 			r.log.Warn().EmbedObject(failedJournal).Err(err).Msg("journal")
 		}

@@ -48,9 +48,9 @@ func TestJournal(t *testing.T) {
 			t.Errorf("%s is left", gone)
 		}
 	}
-	for _, kept := range []string{"res/bad.garbled", "res/r.json", "minors/100", "notes/r"} {
-		if !n.exists(kept) {
-			t.Errorf("%s is gone", kept)
+	for _, failure := range []string{"res/bad.garbled", "res/r.json", "minors/100", "notes/r"} {
+		if !n.exists(failure) {
+			t.Errorf("%s is gone", failure)
 		}
 	}
 	n.stop()
@@ -83,7 +83,7 @@ func TestRecordIsACopy(t *testing.T) {
 	k := c.record()
 	delete(c.peerDeviceConfs, 0)
 	c.paths[0].MyAddr.AddrPort = netip.MustParseAddrPort("192.0.2.1:7788")
-	if len(k.PDs) != 1 || k.Paths[0] != (control.Path{}) {
+	if len(k.PeerDevices) != 1 || k.Paths[0] != (control.Path{}) {
 		t.Errorf("the record has changed with the connection: %+v", k)
 	}
 }

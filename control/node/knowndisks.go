@@ -109,7 +109,7 @@ func refuseWrongDisk(why *knowndisks.Refusal) control.Result {
 		}}
 	}
 	erases := "a peer then fills it"
-	if why.Kind == knowndisks.Anothers {
+	if why.Kind == knowndisks.OfOtherVolume {
 		erases = "that gives up the other volume's data on it, and " + erases
 	}
 	return control.Result{Code: genl.ErrInvalidRequest, Info: []string{
@@ -155,8 +155,8 @@ func (r *resource) warnIfNotNoted(v *volume, err error) {
 	}
 }
 
-// samplePatience is how long the daemon waits for the samples of a disk, which may hang.
-const samplePatience = time.Second
+// sampleTimeout is how long the daemon waits for the samples of a disk, which may hang.
+const sampleTimeout = time.Second
 
 // rememberContents records samples of a data disk, by which the next attach detects writes that bypassed urbd. No
 // engine uses the backing device any more.
@@ -168,7 +168,7 @@ func (r *resource) rememberContents(v *volume, b *bind.Backing) {
 	data, dataErr := b.Data.Share()
 	meta, metaErr := b.Meta.Share()
 	name, written := r.knownAs(v), b.Data.RecentWrites()
-	place := mdfile.Place{Device: meta, Placement: b.MD.Placement, Capacity: uint64(b.Meta.Size())}
+	place := mdfile.Location{Device: meta, Placement: b.MD.Placement, Capacity: uint64(b.Meta.Size())}
 	sampled := make(chan func() error, 1)
 	go func() {
 		var store func() error
@@ -187,15 +187,15 @@ func (r *resource) rememberContents(v *volume, b *bind.Backing) {
 		r.warnIfNotNoted(v, err)
 		sampled <- store
 	}()
-	patience := time.NewTimer(samplePatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(sampleTimeout)
+	defer timeout.Stop()
 	select {
 	case store := <-sampled:
 		if store != nil {
 			r.warnIfNotNoted(v, store())
 		}
-	case <-patience.C:
-		r.warnIfNotNoted(v, fmt.Errorf("%s does not answer within %v", b.Data.Path(), samplePatience))
+	case <-timeout.C:
+		r.warnIfNotNoted(v, fmt.Errorf("%s does not answer within %v", b.Data.Path(), sampleTimeout))
 	}
 }
 

@@ -63,7 +63,7 @@ func (n *Node) writeBackKeys() map[string]error {
 	failed, ofOwnKey := map[string]error{}, n.ownKey.WriteBack()
 	for _, r := range n.resourceList() {
 		err := ofOwnKey
-		if r.knownPeers.NodeIDs() != 0 && r.life.Err() == nil {
+		if r.knownPeers.NodeIDs() != 0 && r.lifetime.Err() == nil {
 			err = cmp.Or(r.knownPeers.Store(), err)
 		}
 		if err != nil {

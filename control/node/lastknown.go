@@ -35,7 +35,7 @@ func (r *resource) noteSize(v *volume, b *bind.Backing) {
 
 // findMeta serves as bind.Place.Find. It is called when the meta data are not where they belong, as
 // happens if the device has grown or shrunk since it was last attached.
-func (r *resource) findMeta(v *volume, c *control.DiskConf, at mdfile.Place, why error) (*mdfile.File, error) {
+func (r *resource) findMeta(v *volume, c *control.DiskConf, at mdfile.Location, why error) (*mdfile.File, error) {
 	if c.MetaDev != c.BackingDev {
 		return nil, internalInstead(c, why)
 	}
@@ -48,10 +48,10 @@ func (r *resource) findMeta(v *volume, c *control.DiskConf, at mdfile.Place, why
 		return nil, err
 	}
 	r.log.Info().Uint32("volume", v.number).Uint64("from", f.Capacity).Uint64("to", at.Capacity).Msg("the backing device has grown: its meta data move to the end")
-	if f.Super.RoomLimit == 0 && v.offersSums.Load() { // No program can have used room that the meta data have not made way for.
+	if f.Super.RoomLimit == 0 && v.offersChecksums.Load() { // No program can have used room that the meta data have not made way for.
 		f.Super.RoomLimit = f.Layout.MaxData
-		if sums := f.StoredSums(); sums != nil {
-			f.Super.RoomLimit = unit.SectorsOf(sums.Start)
+		if checksums := f.StoredChecksums(); checksums != nil {
+			f.Super.RoomLimit = unit.SectorsOf(checksums.Start)
 		}
 	}
 	f.Super.HasSpareRoom = false // Whoever enlarges a disk wants its room to be used.
@@ -70,7 +70,7 @@ func internalInstead(c *control.DiskConf, why error) error {
 	if err != nil {
 		return why
 	}
-	if _, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(size)}); err != nil {
+	if _, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: uint64(size)}); err != nil {
 		return why
 	}
 	return &md.Error{Problem: md.Invalid, Detail: fmt.Sprintf("%s has none, but %s has its own, at its end: write 'meta-disk internal;' to go on with them", c.MetaDev, c.BackingDev)}

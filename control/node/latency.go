@@ -33,7 +33,7 @@ func (r *resource) latencies() (all []timing.Volume) {
 	if e == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), statusPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
 	measured, err := e.Latencies(ctx)
 	if err != nil {

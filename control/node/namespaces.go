@@ -94,7 +94,7 @@ func (n *Node) leaveNamespace(id netns.ID) {
 	inIt := func(p control.Path) bool { return n.namespaces.Of(p.MyAddr.AddrPort) == id }
 	left := true
 	for _, r := range n.resourceList() {
-		left = n.change(r.life, r.name(), func(r *resource) control.Result { return r.removePaths(inIt) }).Succeeded() && left
+		left = n.change(r.lifetime, r.name(), func(r *resource) control.Result { return r.removePaths(inIt) }).Succeeded() && left
 	}
 	if left {
 		if err := n.namespaces.Forget(id); err != nil {
@@ -116,7 +116,7 @@ func (r *resource) removePaths(ended func(control.Path) bool) control.Result {
 		}
 		r.log.Warn().EmbedObject(r.peerFields(c.peer)).Msg("the network namespace of a path has been deleted, so the path is removed: run urbdadm adjust in the new one")
 		if len(rest) == 0 {
-			res := r.command(r.life, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(c.peer), Force: true})
+			res := r.command(r.lifetime, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(c.peer), Force: true})
 			if !res.Succeeded() && res.Code != genl.SSAlreadyStandalone {
 				return res
 			}

@@ -22,11 +22,11 @@ import (
 	"github.com/urbd/urbd/control/node/internal/netns"
 	"github.com/urbd/urbd/control/node/internal/syncorder"
 	"github.com/urbd/urbd/internal/health/logbook"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/ondisk/knownpeers"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/internal/scrub"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/tcp"
@@ -56,8 +56,8 @@ type Config struct {
 	// MaxResyncs is how many volumes may synchronise at once; 0 means all.
 	MaxResyncs int
 
-	// SumCache is how many bytes of stored checksums may be in memory.
-	SumCache int64
+	// ChecksumCache is how many bytes of stored checksums may be in memory.
+	ChecksumCache int64
 
 	// Crashed says that the previous daemon crashed by itself, and was not stopped or killed. A request
 	// that its engines were working on may be the cause.
@@ -86,16 +86,16 @@ type Node struct {
 	driver       frontend.Driver // It is nil until the first device is needed.
 	closed       bool
 
-	publisher    publisher
-	openWatcher  openWatcher
-	syncOrder    *syncorder.Order
-	sumCache     *engine.SumCache
-	learningTurn scrub.Turn
-	ownKey       *knownpeers.OwnKey
-	knownDisks   *knowndisks.Book // It is nil if Config.VarLib is empty.
-	certificates certs.Cache
-	namespaces   netns.Table
-	folderLooks  folderLooks
+	publisher     publisher
+	openWatcher   openWatcher
+	syncOrder     *syncorder.Order
+	checksumCache *engine.ChecksumCache
+	backfillSlot  scrub.BackfillLock
+	ownKey        *knownpeers.OwnKey
+	knownDisks    *knowndisks.Book // It is nil if Config.VarLib is empty.
+	certificates  certs.Cache
+	namespaces    netns.Table
+	folderChecks  folderChecks
 
 	votesUnwritable atomic.Bool // The last check of watchVoteFolder has found the folder unwritable.
 
@@ -104,7 +104,7 @@ type Node struct {
 
 	watchesNamespaces atomic.Bool // The goroutine of watchNamespaces runs.
 	hasSuccessor      atomic.Bool // ExpectSuccessor was called.
-	takesTurns        atomic.Bool // The previous daemon still serves some of the resources.
+	isMidUpgrade      atomic.Bool // The previous daemon still serves some of the resources.
 	readiness         readiness
 	linkWatcher       *linkwatch.Watcher // It is nil if links and addresses are not watched.
 }
@@ -122,7 +122,7 @@ func New(cfg Config) (*Node, error) {
 	if cfg.Grace == 0 {
 		cfg.Grace = time.Second
 	}
-	for _, row := range []*kept.Row{kept.Journal, kept.Udev, kept.Minor, kept.Notebook} {
+	for _, row := range []*statefile.Row{statefile.Journal, statefile.Udev, statefile.Minor, statefile.RequestJournal} {
 		if err := os.MkdirAll(row.Folder(cfg.RunDir), 0o755); err != nil {
 			return nil, fmt.Errorf("run directory: %w", err)
 		}
@@ -141,7 +141,7 @@ func New(cfg Config) (*Node, error) {
 	n.namespaces.OnRefusal = func(err error) {
 		cfg.Log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the network namespaces of the paths are not known")
 	}
-	n.sumCache, n.learningTurn = engine.NewSumCache(cfg.SumCache), scrub.NewTurn()
+	n.checksumCache, n.backfillSlot = engine.NewChecksumCache(cfg.ChecksumCache), scrub.NewBackfillLock()
 	n.syncOrder = syncorder.Start(syncorder.Config{RunDir: cfg.RunDir, MaxResyncs: cfg.MaxResyncs, Log: cfg.Log, Tell: n.orderResync})
 	if cfg.VarLib != "" {
 		n.knownDisks = knowndisks.Open(cfg.VarLib)
@@ -159,9 +159,9 @@ func New(cfg Config) (*Node, error) {
 // ErrStuck is the error of a Close that has given up while an engine still runs.
 var ErrStuck = errors.New("a resource did not stop")
 
-// closePatience is how long the disks may take to finish their I/O when the daemon stops. I/O that takes
+// closeTimeout is how long the disks may take to finish their I/O when the daemon stops. I/O that takes
 // longer ends with the process.
-const closePatience = 20 * time.Second
+const closeTimeout = 20 * time.Second
 
 // Close drains all resources and stops their engines. Block devices that have not been removed stay, and their I/O
 // waits for the next daemon.
@@ -175,7 +175,7 @@ func (n *Node) Close() error {
 	if n.linkWatcher != nil {
 		n.linkWatcher.Close()
 	}
-	err := leaveAll(all, closePatience)
+	err := leaveAll(all, closeTimeout)
 	if errors.Is(err, ErrStuck) {
 		return err
 	}
@@ -216,12 +216,12 @@ func (n *Node) change(ctx context.Context, name string, f func(*resource) contro
 	if r == nil {
 		return control.Fail(genl.ErrResNotKnown, "unknown resource")
 	}
-	if err := r.takeTurn(ctx); err != nil {
+	if err := r.lockAdmin(ctx); err != nil {
 		return control.Fail(genl.ErrIntr, "%v", err)
 	}
 	defer n.publisher.changed(name)
 	defer r.reconcileSoon()
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	defer r.holdNoEvents()()
 	return f(r)
 }

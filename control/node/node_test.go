@@ -130,7 +130,7 @@ func TestConnectStorm(t *testing.T) {
 		a.Connect(ctx, a.peer(), genl.ConnectParms{})
 	}
 	<-stormed
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	for end := time.Now().Add(timeout); time.Now().Before(end); {
 		a.Connect(ctx, a.peer(), genl.ConnectParms{}) // The other side's Disconnect may have come last.
 		b.Connect(ctx, b.peer(), genl.ConnectParms{})
 		r := a.Snapshot()[0]
@@ -154,7 +154,7 @@ func TestFifty(t *testing.T) {
 	n.upAndDown(ctx, 50) // The first round lets the threads and the heap grow.
 	before := n.usage()
 	n.upAndDown(ctx, 50)
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(timeout); ; time.Sleep(20 * time.Millisecond) {
 		now := n.usage()
 		if now.goroutines <= before.goroutines && now.fds <= before.fds && now.heap < before.heap+(4<<20) && (cgoBuild || now.mapped < before.mapped+arena+(16<<20)) {
 			return

@@ -43,7 +43,7 @@ func (r *resource) onNote(from uint8, note []byte) {
 	case topicBadSector:
 		var bad volumeRange
 		if jsonform.Unmarshal(text, &bad) == nil {
-			r.mendSoon(bad)
+			r.queueRepair(bad)
 		}
 	case topicService:
 		r.onServiceNote(from, text)
@@ -65,21 +65,21 @@ func (r *resource) onNote(from uint8, note []byte) {
 
 // notifyManagers wakes the managers of scrubs and restores, whose records the nodes share, after a change of state that
 // concerns them.
-func (r *resource) noteForKeepers(t replication.Transition) {
+func (r *resource) notifyManagers(t replication.Transition) {
 	switch t.Kind {
 	case replication.StConn:
 		if state.Conn(t.From) == state.Connected || state.Conn(t.To) == state.Connected {
 			r.scrubs.Regreet()
 			r.restores.Regreet()
 		} else if state.Conn(t.From) == state.StandAlone { // A node without a disk has no other change after a restart.
-			r.wakeKeepers()
+			r.wakeManagers()
 		}
 	case replication.StRole, replication.StPeerRole, replication.StDisk, replication.StPeerDisk, replication.StRepl, replication.StSize:
-		r.wakeKeepers()
+		r.wakeManagers()
 	}
 }
 
-func (r *resource) wakeKeepers() {
+func (r *resource) wakeManagers() {
 	r.scrubs.Wake()
 	r.restores.Wake()
 }

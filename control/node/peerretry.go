@@ -60,14 +60,14 @@ func (r *resource) retryRefusedPeer(peer uint8) {
 	}
 	r.spawn(func() {
 		select {
-		case <-r.life.Done():
+		case <-r.lifetime.Done():
 			return
 		case <-time.After(delay):
 		}
-		if r.takeTurn(r.life) != nil {
+		if r.lockAdmin(r.lifetime) != nil {
 			return
 		}
-		defer r.endTurn()
+		defer r.unlockAdmin()
 		r.mu.Lock()
 		x.scheduled[peer] = false
 		// A successful Dial resets the count. If the peer has been accepted since the refusal, a StandAlone connection
@@ -76,7 +76,7 @@ func (r *resource) retryRefusedPeer(peer uint8) {
 		r.mu.Unlock()
 		if c := r.connectionTo(uint32(peer)); stillRefused && c != nil && c.wanted && r.standsAlone(peer) {
 			r.log.Info().EmbedObject(r.peerFields(uint32(peer))).Msg("the peer was refused: it is tried again")
-			r.connect(r.life, c, genl.ConnectParms{})
+			r.connect(r.lifetime, c, genl.ConnectParms{})
 		}
 	})
 }

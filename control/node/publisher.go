@@ -75,8 +75,8 @@ func (p *publisher) stop() {
 	<-p.done
 }
 
-// longestThrottle is the longest pause that is put between two samples in order to save work.
-const longestThrottle = 200 * time.Millisecond
+// maxThrottle is the longest pause that is put between two samples in order to save work.
+const maxThrottle = 200 * time.Millisecond
 
 // progressInterval is how often the progress of a resync is published.
 const progressInterval = time.Second
@@ -124,7 +124,7 @@ func (p *publisher) run() {
 func (p *publisher) throttle(took time.Duration) {
 	select {
 	case <-p.quit:
-	case <-time.After(min(3*took, longestThrottle)):
+	case <-time.After(min(3*took, maxThrottle)):
 	}
 }
 
@@ -136,7 +136,7 @@ func (p *publisher) sample() {
 	}
 	var there []*resource
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if r := p.n.find(name); r != nil && !r.isUnseen.Load() {
+		if r := p.n.find(name); r != nil && !r.isUnpublished.Load() {
 			there = append(there, r)
 		}
 		p.forget(name)
@@ -154,7 +154,7 @@ func (p *publisher) sample() {
 		}
 	}
 	if len(p.ordered) > 0 || len(p.syncing) > 0 && p.n.syncOrder.Limit() > 0 {
-		p.n.syncOrder.See(slices.Collect(maps.Values(p.last)))
+		p.n.syncOrder.Update(slices.Collect(maps.Values(p.last)))
 	}
 }
 
@@ -280,8 +280,8 @@ func (n *Node) orderResync(name string, d *control.Device, why replication.CmdKi
 	if r == nil {
 		return
 	}
-	res := r.command(r.life, &replication.Command{Kind: why, Vol: int(d.Volume), Force: wait})
-	if !res.Succeeded() && r.life.Err() == nil {
+	res := r.command(r.lifetime, &replication.Command{Kind: why, Vol: int(d.Volume), Force: wait})
+	if !res.Succeeded() && r.lifetime.Err() == nil {
 		r.log.Warn().Uint32("minor", d.Minor).Bool("wait", wait).Stringer("code", res.Code).Msg("order of resyncs")
 	}
 }

@@ -72,17 +72,17 @@ func (r *resource) isReadOnly(v *volume) bool {
 	r.mu.Lock()
 	ours := v.dev != nil && v.dev.accessState.readOnly
 	r.mu.Unlock()
-	driver, err := r.n.ensureDriver(r.life)
+	driver, err := r.n.ensureDriver(r.lifetime)
 	return ours && err == nil && driver.IsReadOnly(int(v.minor))
 }
 
 // writableTimeout is how long a request waits for the read-only flag to be cleared. The wait needs a limit, because
 // clearing the flag needs the admin lock, whose holder may be waiting for this request.
-const writablePatience = 3 * time.Second
+const writableTimeout = 3 * time.Second
 
-// awaitWritable waits until the block device is writable. It returns false after writablePatience.
+// awaitWritable waits until the block device is writable. It returns false after writableTimeout.
 func (r *resource) awaitWritable(v *volume) bool {
-	ctx, cancel := context.WithTimeout(r.life, writablePatience)
+	ctx, cancel := context.WithTimeout(r.lifetime, writableTimeout)
 	defer cancel()
 	for {
 		r.mu.Lock()
@@ -111,16 +111,16 @@ const closeDelay = 5 * time.Second
 // and LVM read every device of the machine.
 func (r *resource) awaitPeerForMount(mount int) {
 	r.mu.Lock()
-	hasWaited := r.refusedIO.impatientMount == mount
+	hasWaited := r.refusedIO.timedOutMount == mount
 	r.mu.Unlock()
-	patience := r.openPatience()
-	if hasWaited || patience == 0 || r.whyOpensFail() != "" {
+	timeout := r.autoPromoteTimeout()
+	if hasWaited || timeout == 0 || r.whyOpensFail() != "" {
 		return
 	}
-	for end := time.Now().Add(patience + closeDelay); r.status().MayRead == state.SSTwoPrimaries; {
-		if time.Now().After(end) || !r.sleep(r.life, openPause) {
+	for end := time.Now().Add(timeout + closeDelay); r.status().MayRead == state.SSTwoPrimaries; {
+		if time.Now().After(end) || !r.sleep(r.lifetime, openPause) {
 			r.mu.Lock()
-			r.refusedIO.impatientMount = mount // Its next reads fail at once.
+			r.refusedIO.timedOutMount = mount // Its next reads fail at once.
 			r.mu.Unlock()
 			return
 		}
@@ -129,7 +129,7 @@ func (r *resource) awaitPeerForMount(mount int) {
 
 // mountCommand returns the process id of a mount(8) that has a volume's block device open, or 0.
 func (r *resource) mountCommand(v *volume) int {
-	driver, err := r.n.ensureDriver(r.life)
+	driver, err := r.n.ensureDriver(r.lifetime)
 	if err != nil || r.n.socketPath(v.minor) != "" {
 		return 0
 	}

@@ -26,31 +26,31 @@ import (
 var reattachBackoff = pause.Backoff{First: 10 * time.Second, Max: 10 * time.Minute}
 
 const (
-	// hangsForgottenAfter is how long a disk must work until its next hang counts as the first.
-	hangsForgottenAfter = time.Hour
+	// hangResetInterval is how long a disk must work until its next hang counts as the first.
+	hangResetInterval = time.Hour
 	// busyDiskPause is the time between two attempts to open a busy disk. No event tells when another process closes it.
 	busyDiskPause = time.Second
 )
 
 // reattachState is what a volume knows of the hangs of its disk. resource.mu guards it.
-type comeback struct {
-	disk     *control.DiskConf  // The disk that is to be attached again, or nil.
-	cancel   context.CancelFunc // It ends the goroutine of reattachLoop, and is nil while there is none.
-	isBarred bool               // An administrator has asked for a detach since the last attach.
-	hangs    int                // How often the disk has hung or has failed to attach, since the count was last reset.
-	hungAt   time.Duration      // When, since boot, the disk was last known not to work.
+type reattachState struct {
+	disk       *control.DiskConf  // The disk that is to be attached again, or nil.
+	cancel     context.CancelFunc // It ends the goroutine of reattachLoop, and is nil while there is none.
+	isDisabled bool               // An administrator has asked for a detach since the last attach.
+	hangs      int                // How often the disk has hung or has failed to attach, since the count was last reset.
+	hungAt     time.Duration      // When, since boot, the disk was last known not to work.
 }
 
 // noteHang records that a disk was detached because it hung.
-func (c *comeback) noteHang(disk *control.DiskConf, now time.Duration) {
-	if now-c.hungAt >= hangsForgottenAfter {
+func (c *reattachState) noteHang(disk *control.DiskConf, now time.Duration) {
+	if now-c.hungAt >= hangResetInterval {
 		c.hangs = 0
 	}
 	c.disk, c.hangs, c.hungAt = disk, c.hangs+1, now
 }
 
 // pause returns how long the disk stays detached after its last request has ended.
-func (c *comeback) pause() time.Duration {
+func (c *reattachState) pause() time.Duration {
 	if c.hangs <= 1 {
 		return 0
 	}
@@ -58,7 +58,7 @@ func (c *comeback) pause() time.Duration {
 }
 
 // end forgets the disk, and ends the goroutine that would attach it.
-func (c *comeback) end() {
+func (c *reattachState) end() {
 	if c.cancel != nil {
 		c.cancel()
 	}
@@ -67,69 +67,69 @@ func (c *comeback) end() {
 
 // cancelReattach cancels a pending reattach because an administrator decides about the disk. It returns the disk that
 // was to be reattached, or nil. If isDetach is set, a disk that hangs from now on stays detached too.
-func (r *resource) barComeback(v *volume, isDetach bool) *control.DiskConf {
+func (r *resource) cancelReattach(v *volume, isDetach bool) *control.DiskConf {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	disk := v.comeback.disk
-	v.comeback.end()
-	v.comeback.isBarred = isDetach
+	disk := v.reattach.disk
+	v.reattach.end()
+	v.reattach.isDisabled = isDetach
 	return disk
 }
 
 // wasReattached reports whether the attached disk of a volume has hung before.
-func (r *resource) hasComeBack(v *volume) bool {
+func (r *resource) wasReattached(v *volume) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return v.disk != nil && v.comeback.hangs > 0
+	return v.disk != nil && v.reattach.hangs > 0
 }
 
-// awaitsComeback reports whether the disk of a volume is to be attached again.
-func (r *resource) awaitsComeback(v *volume) bool {
+// awaitsReattach reports whether the disk of a volume is to be attached again.
+func (r *resource) awaitsReattach(v *volume) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return v.comeback.disk != nil
+	return v.reattach.disk != nil
 }
 
 // allowReattach takes back the effect of isDetach in cancelReattach, after the detach has been refused.
-func (r *resource) unbarComeback(v *volume) {
+func (r *resource) allowReattach(v *volume) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	v.comeback.isBarred = false
+	v.reattach.isDisabled = false
 }
 
 // restoreReattach resumes a reattach that was cancelled for an attach which then failed. disk may be nil.
-func (r *resource) restoreComeback(v *volume, disk *control.DiskConf) {
+func (r *resource) restoreReattach(v *volume, disk *control.DiskConf) {
 	r.mu.Lock()
-	if disk != nil && !v.comeback.isBarred {
-		v.comeback.disk = disk
+	if disk != nil && !v.reattach.isDisabled {
+		v.reattach.disk = disk
 	}
 	r.mu.Unlock()
-	r.startComeback(v)
+	r.startReattach(v)
 }
 
 // startReattach journals that a disk is to be reattached, and starts reattachLoop. It does nothing if there is no such
 // disk, or if the loop runs already.
-func (r *resource) startComeback(v *volume) {
+func (r *resource) startReattach(v *volume) {
 	r.mu.Lock()
-	disk := v.comeback.disk
-	if disk == nil || v.comeback.cancel != nil {
+	disk := v.reattach.disk
+	if disk == nil || v.reattach.cancel != nil {
 		r.mu.Unlock()
 		return
 	}
-	ctx, cancel := context.WithCancel(r.life)
-	v.comeback.cancel = cancel
+	ctx, cancel := context.WithCancel(r.lifetime)
+	v.reattach.cancel = cancel
 	r.mu.Unlock()
-	r.journalWithoutTurn()
-	r.spawn(func() { r.bringBack(ctx, v, disk) })
+	r.updateJournal()
+	r.spawn(func() { r.reattachLoop(ctx, v, disk) })
 }
 
 // reattachLoop tries to attach a disk until that succeeds, fails permanently, or ctx ends.
-func (r *resource) bringBack(ctx context.Context, v *volume, disk *control.DiskConf) {
+func (r *resource) reattachLoop(ctx context.Context, v *volume, disk *control.DiskConf) {
 	log := r.log.With().Uint32("volume", v.number).Str("device", disk.BackingDev).Logger()
 	for ctx.Err() == nil {
 		r.awaitHungBackingsUntil(ctx, v)
 		r.mu.Lock()
-		delay := v.comeback.pause()
+		delay := v.reattach.pause()
 		r.mu.Unlock()
 		if delay > 0 && ctx.Err() == nil {
 			log.Warn().Stringer("pause", delay).Msg("the disk has been away before: it is attached again after a pause")
@@ -137,24 +137,24 @@ func (r *resource) bringBack(ctx context.Context, v *volume, disk *control.DiskC
 		if !r.sleep(ctx, delay) {
 			return
 		}
-		res, isHopeless := r.tryComeback(ctx, v, disk)
+		res, isPermanent := r.tryReattach(ctx, v, disk)
 		for isBusy(res) && r.sleep(ctx, busyDiskPause) {
-			res, isHopeless = r.tryComeback(ctx, v, disk)
+			res, isPermanent = r.tryReattach(ctx, v, disk)
 		}
 		r.mu.Lock()
 		isWanted := ctx.Err() == nil // A success has ended ctx too.
-		if isWanted && isHopeless {
-			v.comeback.end()
+		if isWanted && isPermanent {
+			v.reattach.end()
 		} else if isWanted {
-			v.comeback.hangs++
-			v.comeback.hungAt = sinceBoot()
+			v.reattach.hangs++
+			v.reattach.hungAt = sinceBoot()
 		}
 		r.mu.Unlock()
 		if !isWanted {
 			return
 		}
-		r.journalWithoutTurn()
-		if isHopeless {
+		r.updateJournal()
+		if isPermanent {
 			log.Error().Strs("info", res.Info).Msg("the disk that hung is not as it was, and stays detached. 'urbdadm attach' says what to do")
 		} else {
 			log.Warn().Stringer("code", res.Code).Strs("info", res.Info).Msg("the disk that hung could not be attached again")
@@ -165,10 +165,10 @@ func (r *resource) bringBack(ctx context.Context, v *volume, disk *control.DiskC
 // tryReattach makes one attempt to attach a disk. isPermanent says that only an administrator can help.
 //
 // The disk may hang again at any moment. So it is opened without the admin lock, by a goroutine for which nobody waits.
-func (r *resource) tryComeback(ctx context.Context, v *volume, disk *control.DiskConf) (res control.Result, isHopeless bool) {
+func (r *resource) tryReattach(ctx context.Context, v *volume, disk *control.DiskConf) (res control.Result, isPermanent bool) {
 	isClosed := r.listAsHung(v)
 	release := func() {}
-	p := r.placeOf(disk)
+	p := r.locationOf(disk)
 	// Nothing is written before Admit. A command that attaches a disk ends ctx first, so either that command finds the
 	// file reserved, or this attempt finds ctx ended.
 	p.Admit = func(b *bind.Backing) error {
@@ -195,11 +195,11 @@ func (r *resource) tryComeback(ctx context.Context, v *volume, disk *control.Dis
 		discard(o)
 		return openFailed(o.err), false
 	}
-	if r.takeTurn(ctx) != nil {
+	if r.lockAdmin(ctx) != nil {
 		discard(o)
 		return control.Code(genl.ErrIntr), false
 	}
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	if ctx.Err() != nil {
 		discard(o)
 		return control.Code(genl.ErrIntr), false
@@ -208,11 +208,11 @@ func (r *resource) tryComeback(ctx context.Context, v *volume, disk *control.Dis
 	isClosed()
 	_, isAnother := errors.AsType[*knowndisks.Refusal](o.err)
 	_, hasBadMetaData := errors.AsType[*md.Error](o.err)
-	return r.finishComeback(v, o), isAnother || hasBadMetaData
+	return r.finishReattach(v, o), isAnother || hasBadMetaData
 }
 
-// finishComeback hands an opened disk to the core. The caller holds the admin lock.
-func (r *resource) finishComeback(v *volume, o *openedDisk) control.Result {
+// finishReattach hands an opened disk to the core. The caller holds the admin lock.
+func (r *resource) finishReattach(v *volume, o *openedDisk) control.Result {
 	// The daemon's shutdown waits for the core's answer. The engine makes sure that a hung disk cannot delay that
 	// answer.
 	served, cancel := whileServed(context.Background(), r.currentEngine(), forever)
@@ -221,10 +221,10 @@ func (r *resource) finishComeback(v *volume, o *openedDisk) control.Result {
 	v.closingMu.Lock() // If the disk hangs again at once, this reattach must end before the next one begins.
 	res := r.attachOpened(served, v, o)
 	r.mu.Lock()
-	wasDetached := v.comeback.isBarred // A forced detach does not wait for the admin lock.
+	wasDetached := v.reattach.isDisabled // A forced detach does not wait for the admin lock.
 	if res.Succeeded() {
-		v.comeback.end()
-		v.comeback.hungAt = sinceBoot()
+		v.reattach.end()
+		v.reattach.hungAt = sinceBoot()
 	}
 	r.mu.Unlock()
 	v.closingMu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/control"
 )
 
-func TestComebacksGetRarer(t *testing.T) {
-	var c comeback
+func TestReattachBacksOff(t *testing.T) {
+	var c reattachState
 	now := time.Minute
 	for i, seconds := range []time.Duration{0, 10, 20, 40, 80, 160, 320, 600, 600} {
 		now += 59 * time.Minute

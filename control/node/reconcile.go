@@ -28,7 +28,7 @@ func (r *resource) reconcileLoop() {
 	var again <-chan time.Time
 	for backoff := reconcileBackoff; ; {
 		select {
-		case <-r.life.Done():
+		case <-r.lifetime.Done():
 			return
 		case <-r.reconcileDue:
 			backoff.Reset()
@@ -42,20 +42,20 @@ func (r *resource) reconcileLoop() {
 }
 
 func (r *resource) reconcileOnce() (done bool) {
-	if r.takeTurn(r.life) != nil {
+	if r.lockAdmin(r.lifetime) != nil {
 		return true
 	}
 	if !r.isServing() { // The recovery wakes this loop when it is done.
-		r.endTurn()
+		r.unlockAdmin()
 		return true
 	}
 	awaited := r.holdsEvents()
-	err := r.reconcileDevices(r.life)
+	err := r.reconcileDevices(r.lifetime)
 	if awaited {
 		r.releaseEvents()
 	}
-	r.endTurn()
-	return r.followLastClose(r.life) && err == nil
+	r.unlockAdmin()
+	return r.followLastClose(r.lifetime) && err == nil
 }
 
 // reconcileDevices gives each volume that has a size a device that fits it, and brings the read-only flags
@@ -66,7 +66,7 @@ func (r *resource) reconcileDevices(ctx context.Context) error {
 	}
 	var errs []error
 	for _, v := range r.volumeList() {
-		errs = appendError(errs, r.removeMisfitDevice(ctx, v))
+		errs = appendError(errs, r.removeMismatchedDevice(ctx, v))
 		if _, err := r.statusForNewDevice(v); v.dev == nil && err == nil {
 			errs = appendError(errs, r.createDevice(ctx, v))
 			r.commitChange()
@@ -79,9 +79,9 @@ func (r *resource) reconcileDevices(ctx context.Context) error {
 	}
 	err = errors.Join(err, r.updateUdevRole())
 	if err == nil {
-		r.deviceTrouble = ""
-	} else if err.Error() != r.deviceTrouble && ctx.Err() == nil {
-		r.deviceTrouble = err.Error()
+		r.lastDeviceError = ""
+	} else if err.Error() != r.lastDeviceError && ctx.Err() == nil {
+		r.lastDeviceError = err.Error()
 		r.log.Warn().Err(err).Msg("a block device is not as it should be: trying again")
 	}
 	return err

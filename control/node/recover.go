@@ -12,7 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/journal"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -21,11 +21,11 @@ import (
 // devices of a Primary are served again a little later: when its peers have answered, or have failed
 // to answer in time.
 //
-// After RecoverTurn it rebuilds the resources that are left.
+// After RecoverBatch it rebuilds the resources that are left.
 func (n *Node) Recover(ctx context.Context) error {
-	records, err := journal.ReadAll(kept.Journal.Folder(n.cfg.RunDir), func(name string) bool { return n.find(name) == nil })
+	records, err := journal.ReadAll(statefile.Journal.Folder(n.cfg.RunDir), func(name string) bool { return n.find(name) == nil })
 	all := n.loadRecords(records)
-	if !n.takesTurns.Swap(false) { // After RecoverBatch the running resources have files in use, and a planned shutdown leaves no stray ones.
+	if !n.isMidUpgrade.Swap(false) { // After RecoverBatch the running resources have files in use, and a planned shutdown leaves no stray ones.
 		n.sweepFiles(records)
 	}
 	failed := n.rebuildAll(ctx, all)
@@ -37,14 +37,14 @@ func (n *Node) Recover(ctx context.Context) error {
 // loadRecords adds resources without an engine.
 func (n *Node) loadRecords(records []journal.Record) (all []*resource) {
 	for _, k := range records {
-		if err := n.roots().Settle(k.Name); err != nil { // Its block devices wait, so the resource goes on.
+		if err := n.roots().FinishRename(k.Name); err != nil { // Its block devices wait, so the resource goes on.
 			n.cfg.Log.Error().Str("resource", k.Name).Err(err).Msg("some files of the resource still have another name: take it down and up")
 		}
 		r := n.newResource(k.Name)
 		r.load(k)
 		r.noCrashSuspected = !n.cfg.Crashed
-		r.isUnseen.Store(true)
-		r.claimChanges()
+		r.isUnpublished.Store(true)
+		r.claimHandoverFiles()
 		n.mu.Lock()
 		n.resources[k.Name] = r
 		n.mu.Unlock()
@@ -58,8 +58,8 @@ func (n *Node) rebuildAll(ctx context.Context, all []*resource) error {
 	var rebuilding sync.WaitGroup
 	for i, r := range all {
 		rebuilding.Go(func() {
-			failed[i] = r.rebuildInTurn(ctx)
-			r.isUnseen.Store(false)
+			failed[i] = r.lockAndRebuild(ctx)
+			r.isUnpublished.Store(false)
 			r.onStatesReported()
 		})
 	}
@@ -72,15 +72,15 @@ func (n *Node) rebuildAll(ctx context.Context, all []*resource) error {
 func (n *Node) sweepFiles(records []journal.Record) {
 	keep := map[string]bool{}
 	for _, k := range records {
-		keep[kept.Notebook.Path(n.cfg.RunDir, k.Name)] = true
-		keep[journal.Spare(kept.Journal.Path(n.cfg.RunDir, k.Name))] = true
+		keep[statefile.RequestJournal.Path(n.cfg.RunDir, k.Name)] = true
+		keep[journal.Spare(statefile.Journal.Path(n.cfg.RunDir, k.Name))] = true
 		for _, v := range k.Volumes {
 			if v.Tag != 0 {
-				keep[kept.Udev.Path(n.cfg.RunDir, v.Minor)] = true
+				keep[statefile.Udev.Path(n.cfg.RunDir, v.Minor)] = true
 			}
 		}
 	}
-	for _, row := range []*kept.Row{kept.Udev, kept.Minor, kept.Notebook} {
+	for _, row := range []*statefile.Row{statefile.Udev, statefile.Minor, statefile.RequestJournal} {
 		files, _ := filepath.Glob(filepath.Join(row.Folder(n.cfg.RunDir), "*")) // Glob fails only for a malformed pattern.
 		for _, f := range files {
 			if !keep[f] {
@@ -88,14 +88,14 @@ func (n *Node) sweepFiles(records []journal.Record) {
 			}
 		}
 	}
-	journal.RemoveDrafts(kept.Journal.Folder(n.cfg.RunDir))
+	journal.RemoveDrafts(statefile.Journal.Folder(n.cfg.RunDir))
 }
 
-func (r *resource) rebuildInTurn(ctx context.Context) error {
-	if err := r.takeTurn(ctx); err != nil {
+func (r *resource) lockAndRebuild(ctx context.Context) error {
+	if err := r.lockAdmin(ctx); err != nil {
 		return err
 	}
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	if err := r.rebuild(ctx); err != nil {
 		return fmt.Errorf("resource %s: %w", r.name(), err)
 	}
@@ -122,7 +122,7 @@ func (r *resource) rebuild(ctx context.Context) (err error) {
 		return err
 	}
 	for _, v := range r.volumeList() {
-		r.reattach(ctx, v)
+		r.attachAfterRestart(ctx, v)
 		r.inheritChanges(ctx, v)
 		if v.dev != nil && r.isPrimary() { // The size stays fixed until it is known whether the device can be resized.
 			r.pinSize(v, true)
@@ -156,8 +156,8 @@ func (r *resource) reconfigure(ctx context.Context) error {
 	var cmds []*replication.Command
 	for _, v := range r.volumeList() {
 		cmds = append(cmds, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.number), Client: v.conf.IntentionalDiskless,
-			Vote: r.loadVote(v.number), Sightings: r.loadSightings(v.number, replication.OfSightings),
-			Generation: r.loadSightings(v.number, replication.OfGeneration), CacheKept: r.keptCache(v)})
+			Vote: r.loadVote(v.number), HighWaterMarks: r.loadSideFile(v.number, replication.OfHighWaterMarks),
+			Generation: r.loadSideFile(v.number, replication.OfGeneration), CacheTrusted: r.keptCache(v)})
 	}
 	if r.suspended {
 		cmds = append(cmds, &replication.Command{Kind: replication.CmdSuspendIO})
@@ -184,24 +184,24 @@ func (r *resource) reconfigure(ctx context.Context) error {
 func (r *resource) keptCache(v *volume) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !slices.Contains(r.doubtedCaches, int(v.number))
+	return !slices.Contains(r.suspectCaches, int(v.number))
 }
 
-// diskPatience is how long the last I/O of a dead daemon may keep a backing device busy.
-const diskPatience = 5 * time.Second
+// busyDiskTimeout is how long the last I/O of a dead daemon may keep a backing device busy.
+const busyDiskTimeout = 5 * time.Second
 
 // attachAfterRestart attaches the backing device that the previous engine had. If that fails, the volume goes on
 // Diskless. A disk that still has requests of the previous daemon in flight is reattached later, if the core could have
 // detached it as hung.
-func (r *resource) reattach(ctx context.Context, v *volume) {
+func (r *resource) attachAfterRestart(ctx context.Context, v *volume) {
 	r.mu.Lock()
 	conf := v.disk
 	r.mu.Unlock()
 	if conf == nil {
-		r.startComeback(v)
+		r.startReattach(v)
 		return
 	}
-	end := time.Now().Add(diskPatience)
+	end := time.Now().Add(busyDiskTimeout)
 	for {
 		res := r.attach(v, conf)
 		if res.Succeeded() {
@@ -215,9 +215,9 @@ func (r *resource) reattach(ctx context.Context, v *volume) {
 			r.mu.Unlock()
 			if isBusy(res) && conf.DiskTimeout == 0 && r.hasStoredVotes() {
 				r.mu.Lock()
-				v.comeback.noteHang(conf, sinceBoot())
+				v.reattach.noteHang(conf, sinceBoot())
 				r.mu.Unlock()
-				r.startComeback(v)
+				r.startReattach(v)
 			}
 			return
 		}
@@ -232,7 +232,7 @@ func (r *resource) exposures() map[int]replication.Shown {
 	m := map[int]replication.Shown{}
 	for _, v := range r.volumes {
 		m[int(v.number)] = replication.Shown{UUID: v.exposed}
-		if x, ok := r.notedExposures[int(v.number)]; ok {
+		if x, ok := r.journalledExposures[int(v.number)]; ok {
 			m[int(v.number)] = x
 		}
 	}

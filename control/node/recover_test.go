@@ -27,7 +27,7 @@ func TestPrimaryRestarts(t *testing.T) {
 	}
 	b.await("loss of the peer", disconnected)
 	a.restart()
-	noError(t, a.Settle(context.Background()))
+	noError(t, a.AwaitRecovery(context.Background()))
 	d := a.live(100)
 	if d.info.SrvFlags != tag {
 		t.Error("another device")
@@ -117,7 +117,7 @@ func TestSecondaryDevice(t *testing.T) {
 		}
 		n.stop()
 		n.restart()
-		noError(t, n.Settle(t.Context()))
+		noError(t, n.AwaitRecovery(t.Context()))
 		if replaced := n.live(100).info.SrvFlags != tag; replaced != forced {
 			t.Errorf("forced: %v, replaced: %v", forced, replaced)
 		}
@@ -174,7 +174,7 @@ func TestActivityLogApplied(t *testing.T) {
 // daemon answers that read before it sets the read-only flag.
 func TestLastCloseWaitsForNextDaemon(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	a, b := syncedPair(t)
 	must(t, "secondary", a.Secondary(ctx, "r", false))
@@ -185,7 +185,7 @@ func TestLastCloseWaitsForNextDaemon(t *testing.T) {
 	a.restart()
 	answered := make(chan error, 1)
 	go func(d *fakeDevice) { answered <- d.queue.Read(0, make([]byte, 4096)) }(a.live(100))
-	if err := a.Settle(ctx); err != nil {
+	if err := a.AwaitRecovery(ctx); err != nil {
 		t.Error(err)
 	}
 	select {

@@ -17,9 +17,9 @@ type refusedIO struct {
 	lastOpen          lastRefusal
 	lastPeerPromotion lastRefusal
 	writerRefusedAt   time.Time                 // When a request last waited in vain for a promotion.
-	impatientMount    int                       // The process id of the last mount(8) that has waited in vain for a peer.
+	timedOutMount     int                       // The process id of the last mount(8) that has waited in vain for a peer.
 	writes            map[uint32]*refusedWrites // It is indexed by volume.
-	blindUntil        map[uint32]time.Duration  // Until when, since boot, a volume may have seemed blank; see formatguard.go.
+	guardedUntil      map[uint32]time.Duration  // Until when, since boot, a volume may have seemed blank; see formatguard.go.
 
 	// keepsClients says that clients of sockets keep their connections after a forced demotion; see
 	// forceddemotion.go.
@@ -115,7 +115,7 @@ func (r *resource) countRefusedWrites(vol uint32, n int, why error) {
 		return
 	}
 	for r.warnOfRefusedWrites(vol, w, why) {
-		r.sleep(r.life, refusedWritesPause)
+		r.sleep(r.lifetime, refusedWritesPause)
 	}
 }
 

@@ -36,7 +36,7 @@ const callLifetime = time.Minute
 // removal has the state of both sides: whether this node has been removed, and which removed nodes try to connect to
 // it.
 type removal struct {
-	changed chan struct{} // It wakes dismissLoop.
+	changed chan struct{} // It wakes notifyRemovedLoop.
 	storing sync.Mutex    // It is held while by changes and is stored.
 
 	mu     sync.Mutex
@@ -72,43 +72,43 @@ func (m *removal) addFacts(f *genl.ResourceFacts) {
 }
 
 // A removalNotice says how one removed node is answered.
-type dismissal struct {
+type removalNotice struct {
 	peer uint8
 	plan *dialPlan
 }
 
 // notifyRemovedLoop implements rule 1. It restarts its listeners when the connections have changed.
-func (r *resource) dismissLoop() {
-	var current []dismissal
+func (r *resource) notifyRemovedLoop() {
+	var current []removalNotice
 	var answering sync.WaitGroup
 	defer answering.Wait()
 	for stop := func() {}; ; {
 		select {
 		case <-r.removal.changed:
-		case <-r.life.Done():
+		case <-r.lifetime.Done():
 			return
 		}
 		nodes, err := removed.Nodes(r.home)
 		if err != nil {
 			r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("removed nodes that come back are not told of their removal")
 		}
-		wanted := r.planDismissals(nodes)
-		if slices.EqualFunc(wanted, current, func(a, b dismissal) bool { return a.peer == b.peer && a.plan.equal(b.plan) }) {
+		wanted := r.planRemovalNotices(nodes)
+		if slices.EqualFunc(wanted, current, func(a, b removalNotice) bool { return a.peer == b.peer && a.plan.equal(b.plan) }) {
 			continue
 		}
 		stop()
 		answering.Wait()
-		ctx, cancel := context.WithCancel(r.life)
+		ctx, cancel := context.WithCancel(r.lifetime)
 		current, stop = wanted, cancel
 		for _, d := range current {
-			answering.Go(func() { r.dismiss(ctx, d) })
+			answering.Go(func() { r.notifyRemoved(ctx, d) })
 		}
 	}
 }
 
 // planRemovalNotices returns a notice for each removed node, with the options of a current connection. It uses only the
 // ports of current connections, and leaves out every address from which a current peer may connect.
-func (r *resource) planDismissals(nodes []removed.Node) (all []dismissal) {
+func (r *resource) planRemovalNotices(nodes []removed.Node) (all []removalNotice) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	model := slices.IndexFunc(r.conns, func(c *connection) bool { return c.wanted && c.net.Witness == "" })
@@ -129,7 +129,7 @@ func (r *resource) planDismissals(nodes []removed.Node) (all []dismissal) {
 			}
 		}
 		if len(plan.paths) > 0 && r.connectionNamed(n.Name) == nil {
-			all = append(all, dismissal{uint8(n.NodeID % maxNodes), plan})
+			all = append(all, removalNotice{uint8(n.NodeID % maxNodes), plan})
 		}
 	}
 	return all
@@ -143,12 +143,12 @@ func (r *resource) connectionNamed(name string) *connection {
 	return nil
 }
 
-func (r *resource) dismiss(ctx context.Context, d dismissal) {
+func (r *resource) notifyRemoved(ctx context.Context, d removalNotice) {
 	name, p := d.plan.net.Name, r.dialParams(ctx, d.peer, d.plan)
 	// The node-id may belong to a current peer by now, so nothing is recorded under it.
-	p.Memory, p.Trouble, p.Log = nil, nil, r.log
+	p.KeyStore, p.Trouble, p.Log = nil, nil, r.log
 	if p.TLS != nil {
-		p.TLS.Met = func(*ktls.Meeting) {}
+		p.TLS.OnHandshake = func(*ktls.HandshakeInfo) {}
 	}
 	r.n.connector.Dismiss(ctx, p, func() {
 		m := &r.removal
@@ -212,19 +212,19 @@ func (r *resource) storeRemovedBy() {
 	if err != nil {
 		r.log.Warn().EmbedObject(logbook.Shown).Err(err).Msg("a reboot would forget whether this node has been removed")
 	}
-	for err != nil && r.sleep(r.life, retryPeriod) {
+	for err != nil && r.sleep(r.lifetime, retryPeriod) {
 		err = removed.SetBy(r.home, r.removedBy())
 	}
 }
 
 // onRemovalNotice implements rule 2. err is the error of an attempt to connect to a peer, and may be any error.
-func (r *resource) hearOfRemoval(peer string, err error) {
+func (r *resource) onRemovalNotice(peer string, err error) {
 	if !errors.Is(err, tcp.ErrRemoved) || !r.changeRemovedBy("", peer) {
 		return
 	}
 	r.log.Error().EmbedObject(logbook.Shown).Str("by", peer).Msg("this node has been removed from the resource, and leaves its other peers")
 	r.spawn(func() {
-		r.n.change(r.life, r.name(), func(r *resource) control.Result { return r.leaveOtherPeers(peer) })
+		r.n.change(r.lifetime, r.name(), func(r *resource) control.Result { return r.leaveOtherPeers(peer) })
 	})
 }
 
@@ -235,8 +235,8 @@ func (r *resource) leaveOtherPeers(except string) control.Result {
 	others := slices.DeleteFunc(slices.Clone(r.conns), func(c *connection) bool { return c.net.Name == except || !c.wanted })
 	r.mu.Unlock()
 	for _, c := range others {
-		if r.command(r.life, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(c.peer), Force: true, Stays: true}).Succeeded() {
-			r.connect(r.life, c, genl.ConnectParms{})
+		if r.command(r.lifetime, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(c.peer), Force: true, Stays: true}).Succeeded() {
+			r.connect(r.lifetime, c, genl.ConnectParms{})
 		}
 	}
 	return control.OK()
@@ -260,7 +260,7 @@ func (r *resource) awaitMembership(ctx context.Context, peer uint8) {
 
 // dropRemovalByFormerPeer implements the second half of rule 3. It is called when the connections match the
 // configuration.
-func (r *resource) dropRemovalByStranger() {
+func (r *resource) dropRemovalByFormerPeer() {
 	by := r.removedBy()
 	r.mu.Lock()
 	isPeer := r.connectionNamed(by) != nil

@@ -6,17 +6,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/removed"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 func TestRemovalIsStoredWhenTheFolderWorksAgain(t *testing.T) {
 	n := loneNode(t)
 	r := n.find("r")
-	inTheWay := filepath.Dir(r.home.Path(kept.RemovedBy))
+	inTheWay := filepath.Dir(r.home.Path(statefile.RemovedBy))
 	noError(t, os.MkdirAll(filepath.Dir(inTheWay), 0o755), os.WriteFile(inTheWay, nil, 0o644))
 	await := func(what string, isDone func() bool) {
-		for end := time.Now().Add(patience); !isDone(); time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(timeout); !isDone(); time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatal(what)
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/control/node/internal/journal"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // RenameResource implements control.Backend. I/O goes on, because neither peers nor meta data know the
@@ -36,9 +36,9 @@ func (n *Node) RenameResource(ctx context.Context, name, to string) control.Resu
 }
 
 // roots says where the node keeps its files.
-func (n *Node) roots() kept.Roots {
-	roots := kept.Usual()
-	roots[kept.VarLib], roots[kept.Run] = n.cfg.VarLib, n.cfg.RunDir
+func (n *Node) roots() statefile.Roots {
+	roots := statefile.Usual()
+	roots[statefile.VarLib], roots[statefile.Run] = n.cfg.VarLib, n.cfg.RunDir
 	return roots
 }
 
@@ -58,8 +58,8 @@ func (r *resource) rename(to string) error {
 	defer r.n.rereadKnownDisks()
 	r.voteMu.Lock()
 	defer r.voteMu.Unlock()
-	r.sightingsMu.Lock()
-	defer r.sightingsMu.Unlock()
+	r.sideFilesMu.Lock()
+	defer r.sideFilesMu.Unlock()
 	return r.home.Rename(to, func(takeName func()) error { return r.renameJournal(to, takeName) })
 }
 
@@ -70,18 +70,18 @@ func (r *resource) renameJournal(to string, takeName func()) error {
 	defer r.journalMu.Unlock()
 	n, k := r.n, r.record()
 	k.Becomes = to
-	oldNotes, notes := r.notebookFile(), kept.Notebook.Path(n.cfg.RunDir, to)
-	if err := os.Link(oldNotes, notes); err != nil {
+	oldRequestJournal, notes := r.requestJournalFile(), statefile.RequestJournal.Path(n.cfg.RunDir, to)
+	if err := os.Link(oldRequestJournal, notes); err != nil {
 		return err
 	}
 	err := journal.Write(r.journalFile(), k)
 	if err == nil {
-		err = journal.Rename(r.journalFile(), kept.Journal.Path(n.cfg.RunDir, to))
+		err = journal.Rename(r.journalFile(), statefile.Journal.Path(n.cfg.RunDir, to))
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(notes))
 	}
-	_ = os.Remove(oldNotes) // If this fails, the next daemon removes the file.
+	_ = os.Remove(oldRequestJournal) // If this fails, the next daemon removes the file.
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.resources, k.Name)

@@ -24,7 +24,7 @@ import (
 // would hold up all other commands.
 func (n *Node) Resize(ctx context.Context, minor uint32, p genl.ResizeParms) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
-		res := r.resizeAsTold(ctx, v, p)
+		res := r.resizeForAdmin(ctx, v, p)
 		if res.Code == resizeLater {
 			res.Cause, res.Info = state.CauseZeroing, []string{r.describeZeroing(v)}
 		}
@@ -32,8 +32,8 @@ func (n *Node) Resize(ctx context.Context, minor uint32, p genl.ResizeParms) con
 	})
 }
 
-// resizeAsTold makes one attempt at an administrator's resize. The caller holds the admin lock.
-func (r *resource) resizeAsTold(ctx context.Context, v *volume, p genl.ResizeParms) control.Result {
+// resizeForAdmin makes one attempt at an administrator's resize. The caller holds the admin lock.
+func (r *resource) resizeForAdmin(ctx context.Context, v *volume, p genl.ResizeParms) control.Result {
 	res := r.resize(ctx, v, &p, false)
 	if res.Succeeded() && !p.OnlyRoom {
 		r.keepSizeOption(v, p.Size)
@@ -70,13 +70,13 @@ func (r *resource) keepSizeOption(v *volume, size uint64) (changed bool) {
 }
 
 // peerResizeTimeout is how long the resize of a peer may wait for the admin lock.
-const peerPatience = 10 * time.Second
+const peerResizeTimeout = 10 * time.Second
 
 // onPeerResize serves as engine.Config.Resize. A peer is resizing a volume, and wants to know how large
 // this node's disk is.
 func (r *resource) onPeerResize(x replication.Resize) {
 	if x.TooSmall {
-		r.spawn(func() { r.giveUpSumsForPeer(x) })
+		r.spawn(func() { r.giveUpChecksumsForPeer(x) })
 		return
 	}
 	if x.HasGrown {
@@ -84,13 +84,13 @@ func (r *resource) onPeerResize(x replication.Resize) {
 		return
 	}
 	r.spawn(func() {
-		ctx, cancel := context.WithTimeout(r.life, peerPatience)
+		ctx, cancel := context.WithTimeout(r.lifetime, peerResizeTimeout)
 		defer cancel()
-		if err := r.takeTurn(ctx); err != nil {
+		if err := r.lockAdmin(ctx); err != nil {
 			r.declinePeerResize(x.Vol, false)
 			return
 		}
-		defer r.endTurn()
+		defer r.unlockAdmin()
 		v := r.volumeByNumber(x.Vol)
 		if v == nil {
 			return
@@ -100,7 +100,7 @@ func (r *resource) onPeerResize(x replication.Resize) {
 		}
 		switch res := r.resize(ctx, v, &genl.ResizeParms{Size: uint64(x.Size), KeepData: x.KeepsData, NoResync: x.AssumesClean}, true); {
 		case res.Code == resizeLater:
-			r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: x.Vol, Asked: true, IsZeroing: x.Zeroes})
+			r.command(r.lifetime, &replication.Command{Kind: replication.CmdResize, Vol: x.Vol, Asked: true, IsZeroing: x.Zeroes})
 			if !x.Zeroes { // That peer does not repeat its request.
 				r.growWhenZeroed(v, r.zeroingOf(v), x.Size)
 			}
@@ -114,7 +114,7 @@ func (r *resource) onPeerResize(x replication.Resize) {
 // declinePeerResize tells the peer that this node's disk keeps its size. inUse says that only an open
 // device is in the way.
 func (r *resource) declinePeerResize(vol int, inUse bool) {
-	r.command(r.life, &replication.Command{Kind: replication.CmdResize, Vol: vol, Asked: true, InUse: inUse})
+	r.command(r.lifetime, &replication.Command{Kind: replication.CmdResize, Vol: vol, Asked: true, InUse: inUse})
 }
 
 // resize measures the backing device again, and has the core resize the volume. asked is false for an
@@ -139,9 +139,9 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	if k.MaxSize < now && ring != b.MD.Super.Ring {
 		return control.Code(genl.ErrMDLayoutNoFit)
 	}
-	hadSums, zeroes := b.Sums != nil, !asked && b.MD.Super.RoomLimit != 0 && !p.KeepData && !p.NoResync
+	hadChecksums, zeroes := b.Checksums != nil, !asked && b.MD.Super.RoomLimit != 0 && !p.KeepData && !p.NoResync
 	before := b.Zeroing()
-	switch res = r.readyRoom(v, b, k, p, asked); {
+	switch res = r.prepareRoom(v, b, k, p, asked); {
 	case r.backingOf(v) != b: // A forced detach does not wait for the admin lock.
 		return control.Code(genl.ErrNoDisk)
 	case res.Code == resizeLater && p.OnlyRoom:
@@ -151,7 +151,7 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	case res.Code == resizeLater:
 		return res
 	case !res.Succeeded() || p.OnlyRoom:
-		res.Info = append(res.Info, r.resumeSumsAfterResize(v, b, hadSums)...)
+		res.Info = append(res.Info, r.resumeChecksumsAfterResize(v, b, hadChecksums)...)
 		return res
 	}
 	if asked { // The peer decides the size. Its request has only said how much room to prepare.
@@ -160,27 +160,27 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	removed := false
 	if v.dev != nil && r.isPrimary() && !r.n.canResize() && targetSize(k, p) != now {
 		if err := r.removeUnusedDevice(ctx, v); err != nil {
-			r.resumeSumsAfterResize(v, b, hadSums)
+			r.resumeChecksumsAfterResize(v, b, hadChecksums)
 			return r.refitDevice(ctx, v, v.dev == nil, r.refusedResize(err))
 		}
 		removed = true
 	}
 	cmd := &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Size: sectors(p.Size), Force: p.Force,
 		NoResync: p.NoResync, KeepsData: p.KeepData, Zeroes: zeroes, Capacity: k, Asked: asked}
-	if res = r.fitSumsToResize(v, b, *cmd); !res.Succeeded() {
+	if res = r.fitChecksumsToResize(v, b, *cmd); !res.Succeeded() {
 		return r.refitDevice(ctx, v, removed, res)
 	}
-	if !b.MD.Super.Seal.WantsSums() {
+	if !b.MD.Super.ChecksumEpoch.WantsChecksums() {
 		res = r.command(ctx, cmd)
 	} else { // The checksums can go on only when the core has ended the resize.
-		res = r.command(r.life, cmd)
+		res = r.command(r.lifetime, cmd)
 	}
 	if res.Succeeded() || r.hasMetaDataAt(v, k) {
 		b.Adopt(k)
 		r.noteSize(v, b)
 		r.lowerRoomLimit(v, b)
 	}
-	res.Info = append(res.Info, r.resumeSumsAfterResize(v, b, hadSums)...)
+	res.Info = append(res.Info, r.resumeChecksumsAfterResize(v, b, hadChecksums)...)
 	return r.refitDevice(ctx, v, removed, res)
 }
 
@@ -275,7 +275,7 @@ func (r *resource) updateSize(ctx context.Context, v *volume) error {
 		return nil
 	}
 	st, err := r.sizedStatus(v)
-	if err != nil || st.Size == v.dev.shape.Size {
+	if err != nil || st.Size == v.dev.geometry.Size {
 		return nil // If the volume has no size yet, the kernel is told when it gets one.
 	}
 	driver, err := r.n.ensureDriver(ctx)
@@ -286,7 +286,7 @@ func (r *resource) updateSize(ctx context.Context, v *volume) error {
 		return fmt.Errorf("size of volume %d: %w", v.number, err)
 	}
 	r.mu.Lock()
-	v.dev.shape.Size = st.Size
+	v.dev.geometry.Size = st.Size
 	r.mu.Unlock()
 	r.commitChange()
 	r.log.Info().Uint32("volume", v.number).Uint64("sectors", uint64(st.Size)).Msg("block device resized")
@@ -297,16 +297,16 @@ func (r *resource) updateSize(ctx context.Context, v *volume) error {
 // caused that.
 func (r *resource) followSize(number uint32) {
 	r.spawn(func() {
-		if r.takeTurn(r.life) != nil {
+		if r.lockAdmin(r.lifetime) != nil {
 			return
 		}
-		defer r.endTurn()
+		defer r.unlockAdmin()
 		if v := r.volumeByNumber(int(number)); v != nil {
 			if st, err := r.sizedStatus(v); err == nil && st.Disk > state.Negotiating && r.keepSizeOption(v, uint64(st.SizeOption)) {
 				r.commitChange()
 			}
 			r.takeSpareRoom(v)
-			if err := r.updateSize(r.life, v); err != nil {
+			if err := r.updateSize(r.lifetime, v); err != nil {
 				r.log.Error().Err(err).Msg("resize: the block device")
 			}
 		}
@@ -319,10 +319,10 @@ func (r *resource) pinSize(v *volume, on bool) {
 	cmd := &replication.Command{Kind: replication.CmdPin, Vol: int(v.number), Force: on}
 	r.mu.Lock()
 	if v.dev != nil && !v.dev.isBlank() {
-		cmd.Block = v.dev.shape.LogicalBlock
+		cmd.Block = v.dev.geometry.LogicalBlock
 	}
 	r.mu.Unlock()
-	r.command(r.life, cmd)
+	r.command(r.lifetime, cmd)
 }
 
 // pinSizes calls pinSize for all volumes when the role changes. Only a Primary's sizes are pinned, because

@@ -50,7 +50,7 @@ func (n *testNode) awaitSize(lower uint64) unit.Sector {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	for end := time.Now().Add(patience); n.size() != l.MaxData; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); n.size() != l.MaxData; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			n.t.Fatalf("node %d: %d sectors, want %d", n.id, n.size(), l.MaxData)
 		}
@@ -122,7 +122,7 @@ func TestResizeInUse(t *testing.T) {
 		b.awaitSize(grown)
 		a.await("UpToDate", upToDate)
 		b.await("UpToDate", upToDate)
-		for end := time.Now().Add(patience); a.live(100).param.Basic.DevSectors != uint64(want); time.Sleep(5 * time.Millisecond) {
+		for end := time.Now().Add(timeout); a.live(100).param.Basic.DevSectors != uint64(want); time.Sleep(5 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("the device has %d sectors, want %d", a.live(100).param.Basic.DevSectors, want)
 			}
@@ -183,7 +183,7 @@ func TestResizeLive(t *testing.T) {
 		t.Fatalf("%v %q", r.Code, r.Info)
 	}
 	want := b.awaitSize(grown)
-	for end := time.Now().Add(patience); a.live(100).param.Basic.DevSectors != uint64(want); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); a.live(100).param.Basic.DevSectors != uint64(want); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("the kernel was told of %d sectors, want %d", a.live(100).param.Basic.DevSectors, want)
 		}
@@ -266,7 +266,7 @@ func TestResizeAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	m, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: grown})
+	m, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: grown})
 	if err != nil || m.Super.Ring.Stripes != 2 || m.Super.EffectiveSize != was {
 		t.Fatalf("%v, %+v, %d sectors", err, m.Super.Ring, m.Super.EffectiveSize)
 	}
@@ -301,7 +301,7 @@ func TestRefusedResizeLeavesNoOldMetaData(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: testSize}); err == nil {
+	if _, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: testSize}); err == nil {
 		t.Error("the first place still has a superblock")
 	}
 	b.enlarge()
@@ -321,7 +321,7 @@ func TestCutShortMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: testSize})
+	m, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: testSize})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -345,7 +345,7 @@ func TestCutShortMove(t *testing.T) {
 		t.Errorf("%d sectors out of sync", oos)
 	}
 	must(t, "detach", n.Detach(context.Background(), 100, genl.DetachParms{}))
-	b, err := bind.OpenBacking(bind.Place{Data: n.file, Placement: md.Internal, Unlocked: true}, replication.DefaultDiskConf())
+	b, err := bind.OpenBacking(bind.Location{Data: n.file, Placement: md.Internal, Unlocked: true}, replication.DefaultDiskConf())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -380,7 +380,7 @@ func bothGrowDetached(t *testing.T, secondLeaves bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: testSize})
+		m, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: testSize})
 		if err == nil {
 			_, err = m.Move(grown)
 		}
@@ -394,7 +394,7 @@ func bothGrowDetached(t *testing.T, secondLeaves bool) {
 	must(t, "connect", a.Connect(ctx, a.peer(), genl.ConnectParms{}))
 	a.awaitSize(grown)
 	b.awaitSize(grown)
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		r := a.Snapshot()[0]
 		p := r.Connections[0].PeerDevices[0]
 		if upToDate(r.Devices[0].Info, r.Connections[0].Info, p.Info) && p.Stats.OutOfSync == 0 {

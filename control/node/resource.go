@@ -13,10 +13,10 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/internal/backup/unfinished"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knownpeers"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/scrub/rescued"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/view/views"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -35,27 +35,27 @@ type resource struct {
 
 	n    *Node
 	log  zerolog.Logger
-	home *kept.Home // It knows the resource's name, and where its files are.
+	home *statefile.Home // It knows the resource's name, and where its files are.
 
 	peerNames [maxNodes]atomic.Pointer[string] // It is indexed by node-id; see notePeerName.
 
-	turn    chan struct{}   // It holds an element while the admin lock is taken. It is a channel so that a wait can be cancelled.
-	life    context.Context // It ends when the resource is stopped.
-	endLife context.CancelFunc
-	tasks   sync.WaitGroup // The goroutines of spawn, which end with lifetime.
+	adminLock   chan struct{}   // It holds an element while the admin lock is taken. It is a channel so that a wait can be cancelled.
+	lifetime    context.Context // It ends when the resource is stopped.
+	endLifetime context.CancelFunc
+	tasks       sync.WaitGroup // The goroutines of spawn, which end with lifetime.
 
 	leaveOnce func() error // It is leaveToNextDaemon. A second call waits for the first.
 
-	roleMu    sync.Mutex    // It is held while the role changes; see withRoleLock.
-	isUnseen  atomic.Bool   // Recover is rebuilding the resource, and nothing of it is published meanwhile.
-	reading   atomic.Bool   // The core has been told that applications read.
-	openCount atomic.Uint64 // How many attempts to open have been seen.
+	roleMu        sync.Mutex    // It is held while the role changes; see withRoleLock.
+	isUnpublished atomic.Bool   // Recover is rebuilding the resource, and nothing of it is published meanwhile.
+	reading       atomic.Bool   // The core has been told that applications read.
+	openCount     atomic.Uint64 // How many attempts to open have been seen.
 
 	reconcileDue         chan struct{}       // It wakes reconcileLoop.
 	awaitsClose          atomic.Bool         // The openWatcher is to wake reconcileLoop when no device is open.
 	isPromotingForKernel atomic.Bool         // See promoteForKernel.
 	freezers             []*frontend.Freezer // The admin lock guards this field.
-	deviceTrouble        string              // The last error that reconcileDevices has logged. The admin lock guards it.
+	lastDeviceError      string              // The last error that reconcileDevices has logged. The admin lock guards it.
 
 	journalMu sync.Mutex // It is held while the record is written, renamed or removed.
 
@@ -63,38 +63,38 @@ type resource struct {
 	serviceNotes serviceNotes
 	voteNotes    voteNotes
 
-	mends        mends
-	mendLoopOnce sync.Once
-	scrubs       *scrub.Keeper
-	rescued      *rescued.Saver
-	restores     *unfinished.Keeper
-	removal      removal
+	repairs        repairs
+	repairLoopOnce sync.Once
+	scrubs         *scrub.Manager
+	rescued        *rescued.Saver
+	restores       *unfinished.Manager
+	removal        removal
 
 	knownPeers *knownpeers.Book
 
-	mu               sync.Mutex // It guards the fields from here to accessChanged.
-	opts             control.ResourceOpts
-	engine           *engine.Engine
-	notebook         *engine.Notebook          // The engine records its requests in flight here, for its successor.
-	noCrashSuspected bool                      // The previous daemon did not crash, so no request is suspected of crashing engines.
-	notedExposures   map[int]replication.Shown // The data that applications saw, by volume, according to the previous engine.
-	doubtedCaches    []int                     // The volumes that may have lost cached writes, according to the previous engine.
-	volumes          []*volume
-	conns            []*connection
-	role             role      // A new engine is given this role again.
-	demotion         *demotion // The demotion that the journal has and the core has not answered yet, or nil.
-	suspended        bool      // suspend-io is in force. It is journalled and restored like the role.
-	stopping         bool
-	engineDeaths     []time.Time                // When engines have died lately.
-	lastStatus       *replication.Status        // It is used while the engine does not answer.
-	recovered        chan struct{}              // It is closed when a recovered resource serves its devices; nil if it was not recovered.
-	recoveryWaitsFor string                     // Why recovered is not closed yet.
-	troubles         [maxNodes]trouble          // It is indexed by node-id.
-	handshakes       [maxNodes]failedHandshakes // It is indexed by node-id.
-	peerRetries      peerRetries
-	handlerRetries   [maxNodes]handlerRetry // It is indexed by node-id.
-	dialings         [maxNodes]*dialing     // It is indexed by node-id; nil if there was no attempt since the last connect.
-	tls              [maxNodes]tlsState     // It is indexed by node-id.
+	mu                  sync.Mutex // It guards the fields from here to accessChanged.
+	opts                control.ResourceOpts
+	engine              *engine.Engine
+	requestJournal      *engine.RequestJournal    // The engine records its requests in flight here, for its successor.
+	noCrashSuspected    bool                      // The previous daemon did not crash, so no request is suspected of crashing engines.
+	journalledExposures map[int]replication.Shown // The data that applications saw, by volume, according to the previous engine.
+	suspectCaches       []int                     // The volumes that may have lost cached writes, according to the previous engine.
+	volumes             []*volume
+	conns               []*connection
+	role                role      // A new engine is given this role again.
+	demotion            *demotion // The demotion that the journal has and the core has not answered yet, or nil.
+	suspended           bool      // suspend-io is in force. It is journalled and restored like the role.
+	stopping            bool
+	engineCrashes       []time.Time                // When engines have died lately.
+	lastStatus          *replication.Status        // It is used while the engine does not answer.
+	recovered           chan struct{}              // It is closed when a recovered resource serves its devices; nil if it was not recovered.
+	recoveryWaitsFor    string                     // Why recovered is not closed yet.
+	connFailures        [maxNodes]connFailure      // It is indexed by node-id.
+	handshakes          [maxNodes]failedHandshakes // It is indexed by node-id.
+	peerRetries         peerRetries
+	handlerRetries      [maxNodes]handlerRetry // It is indexed by node-id.
+	dialings            [maxNodes]*dialing     // It is indexed by node-id; nil if there was no attempt since the last connect.
+	tls                 [maxNodes]tlsState     // It is indexed by node-id.
 
 	verifies      unfinishedVerifies
 	staleness     replication.Staleness // What the journal has of Status.Staleness.
@@ -105,8 +105,8 @@ type resource struct {
 	voteFails   bool
 	hasVoteFile bool // A vote has been loaded or stored.
 
-	sightingsMu   sync.Mutex // It is like voteMu for the files beside a vote, for which no vote may wait. It guards the next field.
-	sightingsFail [len(sightingsFiles)]bool
+	sideFilesMu   sync.Mutex // It is like voteMu for the files beside a vote, for which no vote may wait. It guards the next field.
+	sideFileFails [len(sideFiles)]bool
 
 	// predecessorKeptNoVotes says that the resource was taken over from a daemon that kept no votes, and
 	// has not been rebuilt yet.
@@ -115,23 +115,23 @@ type resource struct {
 
 // volume is a volume of a resource on this node.
 type volume struct {
-	number       uint32
-	minor        uint32
-	conf         control.DeviceConf
-	disk         *control.DiskConf // It is nil while the volume is Diskless.
-	backing      backing
-	dev          *blockDevice      // It is nil while the volume has no device, as before its size is known.
-	tag          uint64            // The identity of the block device, or 0 while there is none.
-	closingMu    sync.Mutex        // It is held while the backing device is being closed.
-	hungBackings []<-chan struct{} // One channel for each disk that was given up. It is closed when the disk is.
-	exposed      uint64            // The generation that applications saw last, as the journal has it.
-	stamp        uint64            // The device UUID of the meta data that were attached last.
-	sums         scrub.Sums        // What the engine was last told of the disk's checksums.
-	offersSums   atomic.Bool       // urbdadm manages the volume, and has sent genl.ChecksumsOffer.
-	counted      countedDamage     // The damage to the checksums that the scrub manager has counted.
-	comeback     comeback
-	followers    views.Followers // It is guarded by resource.followersMu.
-	bequest      *views.Bequest  // The changed blocks that the last daemon had tracked, until the disk is attached again.
+	number          uint32
+	minor           uint32
+	conf            control.DeviceConf
+	disk            *control.DiskConf // It is nil while the volume is Diskless.
+	backing         backing
+	dev             *blockDevice      // It is nil while the volume has no device, as before its size is known.
+	tag             uint64            // The identity of the block device, or 0 while there is none.
+	closingMu       sync.Mutex        // It is held while the backing device is being closed.
+	hungBackings    []<-chan struct{} // One channel for each disk that was given up. It is closed when the disk is.
+	exposed         uint64            // The generation that applications saw last, as the journal has it.
+	stamp           uint64            // The device UUID of the meta data that were attached last.
+	checksums       scrub.Checksums   // What the engine was last told of the disk's checksums.
+	offersChecksums atomic.Bool       // urbdadm manages the volume, and has sent genl.ChecksumsOffer.
+	counted         countedDamage     // The damage to the checksums that the scrub manager has counted.
+	reattach        reattachState
+	followers       views.Followers // It is guarded by resource.followersMu.
+	handoverFile    *views.Handover // The changed blocks that the last daemon had tracked, until the disk is attached again.
 
 	attaching string // The path of the backing device while the core is attaching it. Events show it.
 }
@@ -152,26 +152,26 @@ type connection struct {
 }
 
 func (n *Node) newResource(name string) *resource {
-	r := &resource{n: n, turn: make(chan struct{}, 1), peerRetries: peerRetries{backoff: refusedBackoff}, mends: newMends()}
-	r.home = kept.NewHome(n.roots(), name)
+	r := &resource{n: n, adminLock: make(chan struct{}, 1), peerRetries: peerRetries{backoff: refusedBackoff}, repairs: newRepairs()}
+	r.home = statefile.NewHome(n.roots(), name)
 	r.leaveOnce = sync.OnceValue(r.leaveToNextDaemon)
 	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))
 	r.reconcileDue, r.accessChanged = make(chan struct{}, 1), make(chan struct{})
-	r.life, r.endLife = context.WithCancel(context.Background())
+	r.lifetime, r.endLifetime = context.WithCancel(context.Background())
 	n.cfg.Logbook.ForgetResource(name)
 	r.loadVerifies()
 	r.loadRemoval()
 	r.openKnownPeers()
-	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.home, n.learningTurn, r.log)
-	r.spawn(func() { r.scrubs.Run(r.life) })
-	r.rescued = rescued.NewSaver(r.life, r.home, r.log)
-	r.restores = unfinished.NewKeeper(restoredResource{r, map[peerVolume]bool{}}, r.home, r.log)
+	r.scrubs = scrub.NewManager(scrubbedResource{r}, r.home, n.backfillSlot, r.log)
+	r.spawn(func() { r.scrubs.Run(r.lifetime) })
+	r.rescued = rescued.NewSaver(r.lifetime, r.home, r.log)
+	r.restores = unfinished.NewManager(restoredResource{r, map[peerVolume]bool{}}, r.home, r.log)
 	r.spawn(func() {
-		r.restores.Run(r.life)
+		r.restores.Run(r.lifetime)
 		r.restores.Close()
 	})
 	r.spawn(r.reconcileLoop)
-	r.spawn(r.dismissLoop)
+	r.spawn(r.notifyRemovedLoop)
 	return r
 }
 
@@ -187,22 +187,22 @@ func (r *resource) logName(e *zerolog.Event, _ zerolog.Level, _ string) { e.Str(
 var errGone = errors.New("the resource is being stopped")
 
 // lockAdmin waits for the resource's admin lock. It fails if ctx ends or the resource is stopped first.
-func (r *resource) takeTurn(ctx context.Context) error {
-	if r.life.Err() != nil {
+func (r *resource) lockAdmin(ctx context.Context) error {
+	if r.lifetime.Err() != nil {
 		return errGone
 	}
 	select {
-	case r.turn <- struct{}{}:
+	case r.adminLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-r.life.Done():
+	case <-r.lifetime.Done():
 		return errGone
 	}
 }
 
 // unlockAdmin releases the admin lock.
-func (r *resource) endTurn() { <-r.turn }
+func (r *resource) unlockAdmin() { <-r.adminLock }
 
 // spawn runs f in a goroutine for which stop waits. It does nothing once the resource is being stopped.
 func (r *resource) spawn(f func()) {
@@ -221,7 +221,7 @@ func (r *resource) sleep(ctx context.Context, d time.Duration) bool {
 	case <-t.C:
 		return true
 	case <-ctx.Done():
-	case <-r.life.Done():
+	case <-r.lifetime.Done():
 	}
 	return false
 }
@@ -289,8 +289,8 @@ func (r *resource) commitChange() control.Result {
 	}
 	r.publish()
 	r.n.publisher.kick()
-	r.wakeKeepers()
-	r.tellWitnesses()
+	r.wakeManagers()
+	r.updateWitnesses()
 	return control.OK()
 }
 
@@ -307,13 +307,13 @@ func (n *Node) NewResource(_ context.Context, name string, o control.ResourceOpt
 	if res := checkOpts(&o); !res.Succeeded() {
 		return res
 	}
-	if err := n.roots().Settle(name); err != nil {
+	if err := n.roots().FinishRename(name); err != nil {
 		return control.Fail(genl.ErrInvalidRequest, "%v. Make %s writable", err, n.cfg.VarLib)
 	}
 	r := n.newResource(name)
 	r.opts = o
 	if err := r.startEngine(); err != nil {
-		r.endLife()
+		r.endLifetime()
 		return control.Fail(genl.ErrNoMem, "%v", err)
 	}
 	n.mu.Lock()
@@ -389,6 +389,6 @@ func (r *resource) endTasks() {
 	r.mu.Lock()
 	r.stopping = true
 	r.mu.Unlock()
-	r.endLife()
+	r.endLifetime()
 	r.tasks.Wait()
 }

@@ -58,7 +58,7 @@ func (r *resource) checkNoRestoreSince(before control.Restore) error {
 	switch now := r.lastRestore(); {
 	case now.IsUnfinished():
 		return errors.New(now.Refusal(r.name()))
-	case now.Turn != before.Turn:
+	case now.Version != before.Version:
 		return errors.New("a restore has only just ended. Try again")
 	}
 	return nil
@@ -94,10 +94,10 @@ func (x restoredResource) Send(ctx context.Context, node uint8, n unfinished.Not
 // manager's next step, which follows each change of state.
 func (x restoredResource) Withhold(ctx context.Context, volumes []int, invalidates bool) {
 	r := x.r
-	if len(volumes) == 0 && len(x.paused) == 0 || r.takeTurn(ctx) != nil {
+	if len(volumes) == 0 && len(x.paused) == 0 || r.lockAdmin(ctx) != nil {
 		return
 	}
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	run := func(kind replication.CmdKind, p peerVolume) bool {
 		return r.command(ctx, &replication.Command{Kind: kind, Peer: p.peer, Vol: p.volume, FromPeer: true}).Succeeded()
 	}
@@ -149,7 +149,7 @@ func (r *resource) restoreView(s *replication.Status) unfinished.View {
 	view := unfinished.View{Name: r.name(), IsPrimary: s.Role == state.Primary, Stamps: r.diskStamps()}
 	for i := range s.Conns {
 		if c := &s.Conns[i]; c.State == state.Connected && !r.isWitness(uint32(c.Peer)) { // A witness makes no backups.
-			view.Peers = append(view.Peers, unfinished.Peer{Node: c.Peer, Name: r.peerName(uint32(c.Peer)), Vouches: vouches(s, c), IsDeaf: !c.AnswersLooks})
+			view.Peers = append(view.Peers, unfinished.Peer{Node: c.Peer, Name: r.peerName(uint32(c.Peer)), Vouches: hasDataOfPeer(s, c), IsUnsupported: !c.AnswersComparisons})
 		}
 	}
 	return view
@@ -157,7 +157,7 @@ func (r *resource) restoreView(s *replication.Status) unfinished.View {
 
 // hasDataOfPeer reports whether each local volume has the peer's data, or has no data that could be used without a
 // resync.
-func vouches(s *replication.Status, c *replication.ConnStatus) bool {
+func hasDataOfPeer(s *replication.Status, c *replication.ConnStatus) bool {
 	return !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool {
 		isLevel := func(p replication.PeerDeviceStatus) bool {
 			isCurrent := p.Disk == state.UpToDate || c.Role == state.Primary

@@ -10,24 +10,24 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // breakRestoreFolder makes each write of the record of a restore fail, and returns the file that is in the way.
 func (n *testNode) breakRestoreFolder() string {
-	inTheWay := filepath.Dir(n.find("r").home.Path(kept.Restore))
+	inTheWay := filepath.Dir(n.find("r").home.Path(statefile.Restore))
 	noError(n.t, os.MkdirAll(filepath.Dir(inTheWay), 0o755), os.WriteFile(inTheWay, nil, 0o644))
 	return inTheWay
 }
 
 func (n *testNode) setRestore(volumes ...int) {
-	must(n.t, "restore", n.SetRestore("r", control.Restore{Turn: n.find("r").lastRestore().Turn, Volumes: volumes, State: "s"}))
+	must(n.t, "restore", n.SetRestore("r", control.Restore{Version: n.find("r").lastRestore().Version, Volumes: volumes, Backup: "s"}))
 }
 
 func (n *testNode) awaitRestore(what string, ok func(control.RestoreFacts) bool) {
 	n.t.Helper()
 	r := n.find("r")
-	for end := time.Now().Add(patience); !ok(r.restores.Facts(r.restoreView(r.status()))); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(timeout); !ok(r.restores.Facts(r.restoreView(r.status()))); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			n.t.Fatalf("node %d: no %s", n.id, what)
 		}

@@ -23,8 +23,8 @@ import (
 // resumeBackoff has the delays between the attempts to become Primary again.
 var resumeBackoff = pause.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
 
-// takeOverPatience is how long a dead daemon may need to release its devices.
-const takeOverPatience = 10 * time.Second
+// takeOverTimeout is how long a dead daemon may need to release its devices.
+const takeOverTimeout = 10 * time.Second
 
 // resume promotes a resource that was Primary under its previous engine, and takes over its block devices.
 // It goes on trying, because I/O only waits meanwhile and nothing is lost. It gives up when the engine
@@ -34,7 +34,7 @@ const takeOverPatience = 10 * time.Second
 // be done if a request may have crashed the previous engine. When that request crashes this engine too,
 // every request that the engine holds is suspected, so it should hold as few as possible.
 func (r *resource) resume(e *engine.Engine, early bool) {
-	ctx, cancel := whileServed(r.life, e, forever)
+	ctx, cancel := whileServed(r.lifetime, e, forever)
 	defer cancel()
 	if r.isPrimary() {
 		var fetching sync.WaitGroup
@@ -50,7 +50,7 @@ func (r *resource) resume(e *engine.Engine, early bool) {
 	}
 	said := ""
 	for backoff := resumeBackoff; ; {
-		done, err := r.resumeInTurn(ctx, e)
+		done, err := r.tryResume(ctx, e)
 		if done || ctx.Err() != nil {
 			return
 		}
@@ -69,10 +69,10 @@ func (r *resource) resume(e *engine.Engine, early bool) {
 // Primary. Kernels after 6.12 deliver requests before END_USER_RECOVERY, and those wait in the core. A
 // step that fails is tried again after the promotion.
 func (r *resource) startRecoveryEarly(ctx context.Context, e *engine.Engine) {
-	if r.takeTurn(ctx) != nil {
+	if r.lockAdmin(ctx) != nil {
 		return
 	}
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	if r.currentEngine() != e || !r.isPrimary() {
 		return
 	}
@@ -94,12 +94,12 @@ func (r *resource) startRecoveryEarly(ctx context.Context, e *engine.Engine) {
 	}
 }
 
-// resumeInTurn makes one attempt of resume. done is true if no further attempt is needed.
-func (r *resource) resumeInTurn(ctx context.Context, e *engine.Engine) (done bool, err error) {
-	if err := r.takeTurn(ctx); err != nil {
+// tryResume makes one attempt of resume. done is true if no further attempt is needed.
+func (r *resource) tryResume(ctx context.Context, e *engine.Engine) (done bool, err error) {
+	if err := r.lockAdmin(ctx); err != nil {
 		return true, err
 	}
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	if r.currentEngine() != e {
 		return true, nil
 	}
@@ -201,7 +201,7 @@ func (r *resource) takeOver(ctx context.Context, v *volume) error {
 // recoverDevice makes the current engine the server of a live device. It may be called again after it has
 // failed.
 func (r *resource) recoverDevice(ctx context.Context, driver frontend.Driver, v *volume, info *uapi.DevInfo) error {
-	ctx, cancel := whileServed(ctx, r.currentEngine(), takeOverPatience)
+	ctx, cancel := whileServed(ctx, r.currentEngine(), takeOverTimeout)
 	defer cancel()
 	switch {
 	case !v.dev.served:
@@ -231,7 +231,7 @@ func (r *resource) recoverDevice(ctx context.Context, driver frontend.Driver, v 
 
 // startDeviceRecovery has the current engine fetch the requests of a device whose server is gone.
 func (r *resource) startDeviceRecovery(ctx context.Context, driver frontend.Driver, v *volume, info *uapi.DevInfo) error {
-	ctx, cancel := whileServed(ctx, r.currentEngine(), takeOverPatience)
+	ctx, cancel := whileServed(ctx, r.currentEngine(), takeOverTimeout)
 	defer cancel()
 	err := driver.StartRecovery(ctx, v.dev.id)
 	if errors.Is(err, unix.EINVAL) && info.State == uapi.DevQuiesced {

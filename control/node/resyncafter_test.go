@@ -49,8 +49,8 @@ func (n *testNode) secondDisk() string {
 	if err := os.WriteFile(second, bytes.Repeat([]byte{byte(0xa0 + n.id)}, testSize), 0o600); err != nil {
 		n.t.Fatal(err)
 	}
-	shape := md.Shape{MaxPeers: 1, Ring: actlog.Ring{Stripes: 1, StripeBlocks: 8}, BytesPerBit: 4096}
-	if err := bindtest.Create(bind.Place{Data: second, Placement: md.Internal}, md.V09, shape); err != nil {
+	geometry := md.Shape{MaxPeers: 1, Ring: actlog.Ring{Stripes: 1, StripeBlocks: 8}, BytesPerBit: 4096}
+	if err := bindtest.Create(bind.Location{Data: second, Placement: md.Internal}, md.V09, geometry); err != nil {
 		n.t.Fatal(err)
 	}
 	return second
@@ -99,7 +99,7 @@ func TestResyncAfter(t *testing.T) {
 func (n *testNode) awaitVolume(vol uint32, what string, ok func(genl.PeerDeviceInfo) bool) {
 	n.t.Helper()
 	var p genl.PeerDeviceInfo
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		for _, d := range n.Snapshot()[0].Connections[0].PeerDevices {
 			if d.Volume == vol {
 				p = d.Info

@@ -39,7 +39,7 @@ func (r *resource) withRoleLock(ctx context.Context, f func() control.Result) co
 	r.spawn(func() {
 		r.roleMu.Lock()
 		defer r.roleMu.Unlock()
-		if ctx.Err() == nil && r.life.Err() == nil {
+		if ctx.Err() == nil && r.lifetime.Err() == nil {
 			done <- f()
 		}
 	})
@@ -48,17 +48,17 @@ func (r *resource) withRoleLock(ctx context.Context, f func() control.Result) co
 		return res
 	case <-ctx.Done():
 		return control.Fail(genl.ErrIntr, "%v", ctx.Err())
-	case <-r.life.Done():
+	case <-r.lifetime.Done():
 		return control.Fail(genl.ErrIntr, "%v", errGone)
 	}
 }
 
 // doRoleChange gives the core a command that changes the role. If the resource is stopped meanwhile, the
-// command still gets restPatience to finish.
+// command still gets drainStallTimeout to finish.
 func (r *resource) doRoleChange(cmd *replication.Command) control.Result {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	defer context.AfterFunc(r.life, func() { time.AfterFunc(restPatience, cancel) })()
+	defer context.AfterFunc(r.lifetime, func() { time.AfterFunc(drainStallTimeout, cancel) })()
 	return r.command(ctx, cmd)
 }
 
@@ -188,15 +188,15 @@ func (r *resource) promote(ctx context.Context, force bool) control.Result {
 	return res
 }
 
-// readerPatience is how long a promotion waits for a reader on a peer. The reader may be udev, or it may
+// readerTimeout is how long a promotion waits for a reader on a peer. The reader may be udev, or it may
 // have gone without the peer knowing that yet.
-const readerPatience = 2 * time.Second
+const readerTimeout = 2 * time.Second
 
 func (r *resource) commandPrimary(ctx context.Context, force bool) control.Result {
-	for end := time.Now().Add(readerPatience); ; {
+	for end := time.Now().Add(readerTimeout); ; {
 		res := r.withRoleLock(ctx, func() control.Result {
 			if !r.isPrimary() && !r.devicesFit() {
-				return control.Fail(genl.SSDeviceInUse, misfitMessage)
+				return control.Fail(genl.SSDeviceInUse, geometryChangedMessage)
 			}
 			return r.promoteCore(commandedPrimary, force)
 		})
@@ -210,7 +210,7 @@ func (r *resource) commandPrimary(ctx context.Context, force bool) control.Resul
 // a size gets no device yet. The core decides whether the resource can be Primary all the same.
 func (r *resource) prepareDevices(ctx context.Context) (made []*volume, err error) {
 	for _, v := range r.volumeList() {
-		if err := r.removeMisfitDevice(ctx, v); err != nil && !errors.Is(err, unix.EBUSY) {
+		if err := r.removeMismatchedDevice(ctx, v); err != nil && !errors.Is(err, unix.EBUSY) {
 			return made, err
 		}
 		if _, err := r.sizedStatus(v); v.dev != nil || err != nil {
@@ -245,7 +245,7 @@ func (r *resource) tearDownDevices(ctx context.Context, made []*volume) error {
 func (r *resource) undoPromotion(ctx context.Context, why error, made []*volume, was role) control.Result {
 	why = errors.Join(why, r.tearDownDevices(ctx, made))
 	if !was.primary() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanPatience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		if res := r.demoteAndEndReading(ctx, &replication.Command{Kind: replication.CmdSecondary, Undo: true}); !res.Succeeded() {
 			why = errors.Join(why, fmt.Errorf("and it could not be made Secondary again: %v %v", res.Code, res.Info))
@@ -306,7 +306,7 @@ func (r *resource) demote(ctx context.Context, force bool) control.Result {
 			used = append(used, v)
 		}
 	}
-	release, err := r.claimDevices(ctx, used, r.writePatience())
+	release, err := r.claimDevices(ctx, used, r.writeStallTimeout())
 	if err != nil {
 		return r.refusedDemotion(err)
 	}

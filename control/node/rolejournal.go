@@ -50,7 +50,7 @@ func (r *resource) isJournalledAsDropped(v *volume) bool {
 // There are two exceptions. A forced demotion is always completed, because it may have failed requests already. And the
 // request journal of a daemon that kept no votes is not trusted, because such an old version may have left a promotion
 // in it that ended long ago.
-func (r *resource) takeRoleFromNotes(notebook *engine.Notebook) {
+func (r *resource) restoreRole(requestJournal *engine.RequestJournal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, v := range r.volumes {
@@ -59,10 +59,10 @@ func (r *resource) takeRoleFromNotes(notebook *engine.Notebook) {
 		}
 	}
 	r.role, r.demotion = r.journalledRole(), nil
-	if notebook.WasPrimary() && r.role == secondary && len(r.volumes) > 0 && !r.predecessorKeptNoVotes {
+	if requestJournal.WasPrimary() && r.role == secondary && len(r.volumes) > 0 && !r.predecessorKeptNoVotes {
 		r.role = openedPrimary
 	}
 	if !r.role.primary() {
-		notebook.ForgetShown()
+		requestJournal.ForgetShown()
 	}
 }

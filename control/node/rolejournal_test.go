@@ -34,8 +34,8 @@ func TestDemotionThatTheJournalLacks(t *testing.T) {
 	must(t, "the core's demotion", r.command(t.Context(), &replication.Command{Kind: replication.CmdSecondary, Force: true}))
 	n.stop()
 	n.restart()
-	if r = n.find("r"); !maps.Equal(r.exposures(), r.notedExposures) {
-		t.Errorf("the next daemon resumes with %v, and the notes have %v", r.exposures(), r.notedExposures)
+	if r = n.find("r"); !maps.Equal(r.exposures(), r.journalledExposures) {
+		t.Errorf("the next daemon resumes with %v, and the notes have %v", r.exposures(), r.journalledExposures)
 	}
 }
 
@@ -43,8 +43,8 @@ func TestDemotionThatTheJournalLacks(t *testing.T) {
 // demotion.
 func (n *testNode) dieAfterCoreDemotion(peer *testNode, force bool) {
 	r := n.find("r")
-	noError(n.t, r.takeTurn(n.t.Context())) // This keeps the daemon from replacing the device.
-	n.publisher.mu.Lock()                   // The command stops at this lock when it has the core's answer.
+	noError(n.t, r.lockAdmin(n.t.Context())) // This keeps the daemon from replacing the device.
+	n.publisher.mu.Lock()                    // The command stops at this lock when it has the core's answer.
 	done := make(chan control.Result)
 	go func() {
 		done <- r.demoteAndEndReading(n.t.Context(), &replication.Command{Kind: replication.CmdSecondary, Force: force})
@@ -56,7 +56,7 @@ func (n *testNode) dieAfterCoreDemotion(peer *testNode, force bool) {
 	n.publisher.mu.Unlock()
 	must(n.t, "secondary", <-done)
 	r.endTasks()
-	r.endTurn()
+	r.unlockAdmin()
 	n.stop()
 	noError(n.t, err, os.WriteFile(r.journalFile(), record, 0o600))
 }
@@ -75,7 +75,7 @@ func TestDemotionOutlastsTheDaemon(t *testing.T) {
 			must(t, "disconnect", b.Disconnect(t.Context(), b.peer(), true))
 			must(t, "primary", b.Primary(t.Context(), "r", true))
 			a.restart()
-			noError(t, a.Settle(t.Context()))
+			noError(t, a.AwaitRecovery(t.Context()))
 			if a.find("r").status().Role == state.Primary {
 				t.Error("both nodes are Primary")
 			}
@@ -111,7 +111,7 @@ func TestRefusedDemotionLeavesTheJournal(t *testing.T) {
 	}
 	n.stop()
 	n.restart()
-	noError(t, n.Settle(t.Context()))
+	noError(t, n.AwaitRecovery(t.Context()))
 	if got := n.find("r").currentRole(); got != commandedPrimary {
 		t.Errorf("the next daemon has the role %d, want %d", got, commandedPrimary)
 	}

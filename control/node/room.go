@@ -33,7 +33,7 @@ import (
 
 // quickZeroingTimeout is how long after the start of a zeroing the holder of the admin lock waits for it. That is
 // enough for a disk that unmaps.
-const zeroingPatience = 2 * time.Second
+const quickZeroingTimeout = 2 * time.Second
 
 // resizeLater is the code of a resize that has to be repeated when the zeroes are written.
 const resizeLater = genl.RetCode(replication.ResizeLater)
@@ -42,7 +42,7 @@ const resizeLater = genl.RetCode(replication.ResizeLater)
 func (r *resource) limitRoom(v *volume, b *bind.Backing, limit unit.Sector, isZeroed bool) control.Result {
 	b.DropZeroing()
 	hasSpareRoom := b.MD.Super.HasSpareRoom && limit < b.Room()
-	res := r.command(r.life, &replication.Command{Kind: replication.CmdLimitRoom, Vol: int(v.number), Size: limit, Zeroes: isZeroed, KeepsData: hasSpareRoom})
+	res := r.command(r.lifetime, &replication.Command{Kind: replication.CmdLimitRoom, Vol: int(v.number), Size: limit, Zeroes: isZeroed, KeepsData: hasSpareRoom})
 	if res.Succeeded() {
 		b.MD.Super.RoomLimit, b.MD.Super.HasSpareRoom = limit, hasSpareRoom
 	}
@@ -103,17 +103,17 @@ func (r *resource) zeroRoom(v *volume, b *bind.Backing, end unit.Sector) (*bind.
 }
 
 // awaitZeroing reports whether z has ended within patience of its start.
-func (r *resource) awaitZeroing(z *bind.Zeroing, patience time.Duration) bool {
+func (r *resource) awaitZeroing(z *bind.Zeroing, timeout time.Duration) bool {
 	select {
 	case <-z.Ended:
-	case <-r.life.Done():
-	case <-time.After(patience - time.Since(z.Began)):
+	case <-r.lifetime.Done():
+	case <-time.After(timeout - time.Since(z.Began)):
 	}
 	return isClosed(z.Ended)
 }
 
 // commitZeroing raises the limit if a zeroing has ended. If the zeroing has failed, the next attempt starts a new one.
-func (r *resource) takeZeroes(v *volume, b *bind.Backing) control.Result {
+func (r *resource) commitZeroing(v *volume, b *bind.Backing) control.Result {
 	z := b.Zeroing()
 	switch {
 	case z == nil || !isClosed(z.Ended):
@@ -127,9 +127,9 @@ func (r *resource) takeZeroes(v *volume, b *bind.Backing) control.Result {
 
 // prepareRoom makes the room available that a resize needs. k is the disk's new capacity. It returns resizeLater while
 // the room is being zeroed.
-func (r *resource) readyRoom(v *volume, b *bind.Backing, k *replication.Capacity, p *genl.ResizeParms, asked bool) control.Result {
+func (r *resource) prepareRoom(v *volume, b *bind.Backing, k *replication.Capacity, p *genl.ResizeParms, asked bool) control.Result {
 	leaveRoomBeyond(b, k.MaxSize)
-	if res := r.takeZeroes(v, b); !res.Succeeded() {
+	if res := r.commitZeroing(v, b); !res.Succeeded() {
 		return res
 	}
 	end := targetSize(k, p)
@@ -139,7 +139,7 @@ func (r *resource) readyRoom(v *volume, b *bind.Backing, k *replication.Capacity
 	if limit := b.MD.Super.RoomLimit; limit == 0 || end <= limit {
 		return control.OK()
 	}
-	hadSums := b.Sums != nil
+	hadChecksums := b.Checksums != nil
 	if res := r.vacateRoom(v, b, k, p, asked); !res.Succeeded() {
 		return res
 	}
@@ -150,27 +150,27 @@ func (r *resource) readyRoom(v *volume, b *bind.Backing, k *replication.Capacity
 	if err != nil {
 		return control.Fail(genl.ErrInvalidRequest, "%v", err)
 	}
-	patience := zeroingPatience
-	if isOnlySums := hadSums && b.Sums == nil && z.End-z.From < z.End/512; isOnlySums {
-		patience = forever // The checksums come back after each attempt that fails, so two slow disks would never be ready at once.
+	timeout := quickZeroingTimeout
+	if isOnlyChecksums := hadChecksums && b.Checksums == nil && z.End-z.From < z.End/512; isOnlyChecksums {
+		timeout = forever // The checksums come back after each attempt that fails, so two slow disks would never be ready at once.
 	}
-	if !r.awaitZeroing(z, patience) {
+	if !r.awaitZeroing(z, timeout) {
 		return control.Code(resizeLater)
 	}
 	if r.backingOf(v) != b {
 		return control.Code(genl.ErrNoDisk)
 	}
-	return r.takeZeroes(v, b)
+	return r.commitZeroing(v, b)
 }
 
 // vacateRoom moves the checksums and the meta data to where k has them. The volume keeps its size.
 func (r *resource) vacateRoom(v *volume, b *bind.Backing, k *replication.Capacity, p *genl.ResizeParms, asked bool) control.Result {
 	cmd := replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Size: sectors(p.Size), Capacity: k, Asked: asked}
-	if res := r.fitSumsToResize(v, b, cmd); !res.Succeeded() || k.Layout == b.MD.Layout {
+	if res := r.fitChecksumsToResize(v, b, cmd); !res.Succeeded() || k.Layout == b.MD.Layout {
 		return res
 	}
 	cmd.KeepsSize = true
-	res := r.command(r.life, &cmd)
+	res := r.command(r.lifetime, &cmd)
 	if res.Succeeded() || r.hasMetaDataAt(v, k) {
 		b.Adopt(k)
 		r.noteSize(v, b)
@@ -184,7 +184,7 @@ func (r *resource) limitRoomAtAttach(v *volume, b *bind.Backing, mayWait bool) *
 	super, room := &b.MD.Super, b.Attach.MaxSize
 	defer func() { b.Attach.Super.RoomLimit, b.Attach.Super.HasSpareRoom = super.RoomLimit, super.HasSpareRoom }()
 	switch {
-	case !b.CanLimitRoom() || super.RoomLimit == 0 && !v.offersSums.Load():
+	case !b.CanLimitRoom() || super.RoomLimit == 0 && !v.offersChecksums.Load():
 		super.RoomLimit = 0
 		return nil
 	case super.RoomLimit == 0 || super.RoomLimit < super.EffectiveSize:
@@ -206,7 +206,7 @@ func (r *resource) limitRoomAtAttach(v *volume, b *bind.Backing, mayWait bool) *
 	case err != nil:
 		r.warnOfUnusedRoom(v, err.Error())
 		return nil
-	case !mayWait || !r.awaitZeroing(z, zeroingPatience) || z.Err != nil:
+	case !mayWait || !r.awaitZeroing(z, quickZeroingTimeout) || z.Err != nil:
 		return z
 	}
 	b.DropZeroing()
@@ -236,7 +236,7 @@ func (r *resource) growWhenZeroed(v *volume, z *bind.Zeroing, size unit.Sector) 
 		backoff := pause.Backoff{First: 100 * time.Millisecond, Max: 10 * time.Second}
 		for r.growOverZeroes(v, size) == resizeLater {
 			delay := backoff.Next()
-			if !r.sleep(r.life, delay+rand.N(delay)) { // Another disk is still being zeroed.
+			if !r.sleep(r.lifetime, delay+rand.N(delay)) { // Another disk is still being zeroed.
 				return
 			}
 		}
@@ -245,7 +245,7 @@ func (r *resource) growWhenZeroed(v *volume, z *bind.Zeroing, size unit.Sector) 
 
 // growOverZeroes makes one attempt for growWhenZeroed. The caller does not hold the admin lock.
 func (r *resource) growOverZeroes(v *volume, size unit.Sector) genl.RetCode {
-	return r.n.changeVolume(r.life, v.minor, func(_ *resource, now *volume) control.Result {
+	return r.n.changeVolume(r.lifetime, v.minor, func(_ *resource, now *volume) control.Result {
 		st, err := r.sizedStatus(v)
 		if b := r.backingOf(v); now != v || err != nil || b == nil || b.ZeroedTo <= st.Size {
 			return control.OK()
@@ -256,7 +256,7 @@ func (r *resource) growOverZeroes(v *volume, size unit.Sector) genl.RetCode {
 		if size != 0 && size <= st.Size {
 			return control.OK()
 		}
-		res := r.resizeAsTold(r.life, v, genl.ResizeParms{Size: uint64(size)})
+		res := r.resizeForAdmin(r.lifetime, v, genl.ResizeParms{Size: uint64(size)})
 		if !res.Succeeded() && res.Code != resizeLater {
 			r.log.Info().Uint32("volume", v.number).Strs("why", res.Info).Msg("the new room is zeroed, and the volume cannot grow now")
 		}
@@ -266,12 +266,12 @@ func (r *resource) growOverZeroes(v *volume, size unit.Sector) genl.RetCode {
 
 // zeroRoomOfChecksums zeroes the area of a disk's checksums after their removal, so that the volume can grow over it by
 // itself.
-func (r *resource) zeroRoomOfSums(v *volume, b *bind.Backing) {
+func (r *resource) zeroRoomOfChecksums(v *volume, b *bind.Backing) {
 	if limit := b.MD.Super.RoomLimit; limit == 0 || b.Room() <= limit || b.MD.Super.HasSpareRoom {
 		return
 	}
-	if z, err := r.zeroRoom(v, b, b.Room()); err == nil && r.awaitZeroing(z, zeroingPatience) {
-		r.takeZeroes(v, b) // After a failure the next resize zeroes the room, and reports its error.
+	if z, err := r.zeroRoom(v, b, b.Room()); err == nil && r.awaitZeroing(z, quickZeroingTimeout) {
+		r.commitZeroing(v, b) // After a failure the next resize zeroes the room, and reports its error.
 	}
 }
 
@@ -294,12 +294,12 @@ func (r *resource) zeroingOf(v *volume) *bind.Zeroing {
 // keepRoomForPeer answers a replication.Resize with HasGrown. The room is not zeroed, because the volume has data there.
 // The core asks again at each attempt to connect. The caller does not hold the admin lock.
 func (r *resource) keepRoomForPeer(x replication.Resize) {
-	ctx, cancel := context.WithTimeout(r.life, peerPatience)
+	ctx, cancel := context.WithTimeout(r.lifetime, peerResizeTimeout)
 	defer cancel()
-	if r.takeTurn(ctx) != nil {
+	if r.lockAdmin(ctx) != nil {
 		return
 	}
-	defer r.endTurn()
+	defer r.unlockAdmin()
 	if v := r.volumeByNumber(x.Vol); v != nil {
 		if b := r.backingOf(v); b != nil {
 			r.keepRoom(v, b, min(x.Size, b.Room()))

@@ -37,7 +37,7 @@ func (n *testNode) useUrbdadm() {
 
 // resizeAsTool repeats a resize as urbdsetup does.
 func (n *testNode) resizeAsTool(p genl.ResizeParms) control.Result {
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		r := n.Resize(context.Background(), 100+n.id, p)
 		if r.Cause != state.CauseZeroing && r.Code != genl.SSInTransientState || time.Now().After(end) {
 			return r
@@ -268,7 +268,7 @@ func TestRoomOfAnotherProgramIsKept(t *testing.T) {
 	f, err := os.OpenFile(n.file, os.O_RDWR, 0)
 	noError(t, err)
 	defer f.Close()
-	m, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: testSize})
+	m, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: testSize})
 	noError(t, err)
 	m.Super.RoomLimit = 0
 	_, err = m.Move(grown)

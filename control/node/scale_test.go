@@ -116,7 +116,7 @@ func (f *farm) addResource(size int64) time.Duration {
 	if err := os.Truncate(file, size); err != nil {
 		f.t.Fatal(err)
 	}
-	if err := bindtest.Create(bind.Place{Data: file, Placement: md.Internal}, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}); err != nil {
+	if err := bindtest.Create(bind.Location{Data: file, Placement: md.Internal}, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}); err != nil {
 		f.t.Fatal(err)
 	}
 	name, minor := fmt.Sprintf("r%d", i), uint32(i)

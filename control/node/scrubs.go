@@ -13,13 +13,13 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/scrub"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/engine"
-	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -28,12 +28,12 @@ import (
 
 // BeginScrub begins a scrub of a resource, or goes on with one.
 func (n *Node) BeginScrub(name string, o control.ScrubOptions, anew bool) control.Result {
-	return n.withScrubs(name, func(k *scrub.Keeper) error { return k.Begin(o, anew) })
+	return n.withScrubs(name, func(k *scrub.Manager) error { return k.Begin(o, anew) })
 }
 
 // StopScrub stops the scrub of a resource, if one is under way.
 func (n *Node) StopScrub(name string) control.Result {
-	return n.withScrubs(name, func(k *scrub.Keeper) error { k.Stop(); return nil })
+	return n.withScrubs(name, func(k *scrub.Manager) error { k.Stop(); return nil })
 }
 
 // Scrubs returns what this node knows of the scrubs of a resource, as in genl.ResourceFacts.
@@ -44,7 +44,7 @@ func (n *Node) Scrubs(name string) string {
 	return ""
 }
 
-func (n *Node) withScrubs(name string, do func(*scrub.Keeper) error) control.Result {
+func (n *Node) withScrubs(name string, do func(*scrub.Manager) error) control.Result {
 	r := n.find(name)
 	if r == nil {
 		return control.Code(genl.ErrResNotKnown)
@@ -82,12 +82,12 @@ func (x scrubbedResource) Send(ctx context.Context, node uint8, n scrub.Note) er
 	return x.r.sendNote(ctx, node, topicScrub, n)
 }
 
-func (x scrubbedResource) Copies(volume uint32) mend.Volume {
+func (x scrubbedResource) Copies(volume uint32) repair.Volume {
 	copies := x.r.copiesOf(int(volume))
-	return func(ctx context.Context, q look.Request, data []byte) (look.Result, error) {
+	return func(ctx context.Context, q compare.Request, data []byte) (compare.Result, error) {
 		seen, err := copies(ctx, q, data)
 		if errors.Is(err, engine.ErrStopped) { // The next engine goes on.
-			return look.Result{Outcome: look.Dropped}, nil
+			return compare.Result{Outcome: compare.Dropped}, nil
 		}
 		return seen, err
 	}
@@ -134,7 +134,7 @@ func (x scrubbedResource) View() scrub.View {
 	for _, c := range s.Conns {
 		if c.State == state.Connected {
 			v.Connected |= 1 << c.Peer
-			v.Able |= bit(c.AnswersLooks) << c.Peer
+			v.Capable |= bit(c.AnswersComparisons) << c.Peer
 			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
 		}
 	}
@@ -159,7 +159,7 @@ func (r *resource) scrubbedVolume(vol *volume, s *replication.Status) scrub.Volu
 		v.Stamp = vol.stamp
 	}
 	if ours.Info.DiskState >= genl.Inconsistent {
-		v.Sums = vol.sums
+		v.Checksums = vol.checksums
 	}
 	rate := uint64(math.MaxUint32)
 	for _, c := range r.conns {

@@ -20,9 +20,9 @@ const (
 	noPromoter = "{}"
 	// serviceNoteLifetime is how long a note counts.
 	serviceNoteLifetime = 10 * time.Second
-	// firstNotePatience is how long a new connection may go without a note. After that the peer is taken for a release
+	// firstNoteTimeout is how long a new connection may go without a note. After that the peer is taken for a release
 	// that sends none.
-	firstNotePatience = 5 * time.Second
+	firstNoteTimeout = 5 * time.Second
 )
 
 type serviceNotes struct {
@@ -52,7 +52,7 @@ func (n *Node) TellService(name string, note jsontext.Value) control.Result {
 }
 
 func (r *resource) sendServiceNote(peer uint8, note jsontext.Value) {
-	ctx, cancel := context.WithTimeout(r.life, statusPatience)
+	ctx, cancel := context.WithTimeout(r.lifetime, statusTimeout)
 	defer cancel()
 	_ = r.sendNote(ctx, peer, topicService, note) // The promoter repeats it.
 }
@@ -118,7 +118,7 @@ func (s *serviceNotes) of(peer uint32, now time.Time) string {
 	switch p := &s.peers[peer%maxNodes]; {
 	case p.text != "" && now.Sub(p.heardAt) < serviceNoteLifetime:
 		return p.text
-	case p.text != "", p.connectedAt.IsZero(), now.Sub(p.connectedAt) < firstNotePatience:
+	case p.text != "", p.connectedAt.IsZero(), now.Sub(p.connectedAt) < firstNoteTimeout:
 		return noPromoter
 	}
 	return ""

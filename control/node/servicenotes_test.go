@@ -37,6 +37,6 @@ func TestOnlyAFreshServiceNoteCounts(t *testing.T) {
 	change(state.Connected, state.Timeout)
 	change(state.Connecting, state.Connected)
 	expect("in the next connection", noPromoter)
-	now = now.Add(firstNotePatience)
+	now = now.Add(firstNoteTimeout)
 	expect("of a release that sends no notes", "")
 }

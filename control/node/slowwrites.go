@@ -15,14 +15,14 @@ import (
 // At a planned shutdown the daemon drains the requests in flight. Those that it gives up on are issued again to the
 // next daemon, which then recovers as it does after a crash. That takes far longer than a slow link or disk does.
 const (
-	restPatience = 2 * time.Second  // It gives up when nothing has moved for so long,
-	longestRest  = 10 * time.Second // or after so long in all. The peers of its other resources wait only 20 seconds for it.
+	drainStallTimeout = 2 * time.Second  // It gives up when nothing has moved for so long,
+	maxDrainTime      = 10 * time.Second // or after so long in all. The peers of its other resources wait only 20 seconds for it.
 )
 
-// CheckSlowWrites returns an error if a peer needs more than half of longestRest for the requests that it has now.
+// CheckSlowWrites returns an error if a peer needs more than half of maxDrainTime for the requests that it has now.
 // I/O goes on meanwhile.
 func (n *Node) CheckSlowWrites() error {
-	end, all := time.Now().Add(longestRest/2), n.resourceList()
+	end, all := time.Now().Add(maxDrainTime/2), n.resourceList()
 	before := make([]*replication.Status, len(all))
 	for i, r := range all {
 		before[i] = r.status()
@@ -30,7 +30,7 @@ func (n *Node) CheckSlowWrites() error {
 	for i, r := range all {
 		for owesAnswers(before[i], r.status()) {
 			if time.Now().After(end) {
-				return fmt.Errorf("a peer of %s needs more than %v for the writes under way, so the load has to fall first", r.name(), longestRest/2)
+				return fmt.Errorf("a peer of %s needs more than %v for the writes under way, so the load has to fall first", r.name(), maxDrainTime/2)
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -54,11 +54,11 @@ func owesAnswers(before, now *replication.Status) bool {
 
 // awaitStall calls onStall when the requests in flight have made no progress for drainStallTimeout, unless ctx ends
 // first.
-func (r *resource) awaitStandstill(ctx context.Context, stands func()) {
-	for last := progressOf(r.status()); pause.For(ctx, restPatience) == nil; {
+func (r *resource) awaitStall(ctx context.Context, onStall func()) {
+	for last := progressOf(r.status()); pause.For(ctx, drainStallTimeout) == nil; {
 		now := progressOf(r.status())
 		if now == last {
-			stands()
+			onStall()
 		}
 		last = now
 	}

@@ -114,7 +114,7 @@ func deviceStatistics(st *replication.DeviceStatus) genl.DeviceStatistics {
 	out := genl.DeviceStatistics{Size: uint64(st.Size), Read: st.Read, Write: st.Written, ALWrites: st.ALWrites,
 		BMWrites: st.BMWrites, UpperPending: uint32(st.UpperPend), LowerPending: uint32(st.LowerPend), LowerBlocked: st.LowerHangs,
 		ALSuspended: st.ALSuspended, ExposedDataUUID: st.ExposedUUID, CurrentUUID: st.CurrentUUID, DiskFlags: st.Flags,
-		Promise: st.Promise.String(), NoRecord: cutTo(st.NoRecord, 127)}
+		Guarantee: st.Promise.String(), NoRecord: cutTo(st.NoRecord, 127)}
 	out.HistoryUUIDs[0], out.HistoryUUIDs[1] = st.History[0], st.History[1]
 	return out
 }
@@ -142,7 +142,7 @@ func (r *resource) connSnapshot(c *connection, s *replication.Status) control.Co
 		out.Paths = append(out.Paths, control.PathState{Path: p, Established: r.dialings[c.peer].runsOver(p) && out.Info.State == genl.Connected})
 	}
 	if st != nil && out.Info.State != genl.Connected {
-		r.addTrouble(&out)
+		r.addConnFailure(&out)
 	}
 	for _, v := range r.volumes {
 		out.PeerDevices = append(out.PeerDevices, peerDeviceSnapshot(v, c, st))
@@ -180,7 +180,7 @@ func peerDeviceSnapshot(v *volume, c *connection, st *replication.ConnStatus) co
 		if p.Stable {
 			out.Stats.UUIDFlags = genl.UUIDFlagStable
 		}
-		out.TimeoutType, out.Facts.StandsStillMs = timeoutType(p), milliseconds(p.StandsStill)
+		out.TimeoutType, out.Facts.StalledMs = timeoutType(p), milliseconds(p.StandsStill)
 	}
 	return out
 }

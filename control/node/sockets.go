@@ -21,7 +21,7 @@ func (n *Node) openSockets(context.Context) (frontend.Driver, error) { return n.
 
 func (n *Node) newSockets() (*frontend.Sockets, error) {
 	return frontend.NewSockets(frontend.SocketConfig{
-		Dir: n.runPath("nbd"), ConfFile: n.cfg.Sockets, KeeperCommand: []string{n.cfg.Self, KeepSockets}, Log: n.cfg.Log,
+		Dir: n.runPath("nbd"), ConfFile: n.cfg.Sockets, HolderCommand: []string{n.cfg.Self, KeepSockets}, Log: n.cfg.Log,
 	}, socketVolumes{n})
 }
 
@@ -46,7 +46,7 @@ func (s socketVolumes) Tag(id int) uint64 {
 	return v.tag
 }
 
-func (s socketVolumes) TakesTurns() bool { return s.n.takesTurns.Load() }
+func (s socketVolumes) IsMidUpgrade() bool { return s.n.isMidUpgrade.Load() }
 
 func (s socketVolumes) Gate(id int) nbd.Gate {
 	return func(ctx context.Context, who nbd.Client) error { return s.n.admitClient(ctx, uint32(id), who) }
@@ -138,11 +138,11 @@ func (r *resource) socketServers() (all []*nbd.Server) {
 // drainSockets stops reading requests from the clients of sockets, and waits until those that were read
 // are answered. Requests that take too long are left to the next daemon.
 func (r *resource) drainSockets(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, restPatience/2)
+	ctx, cancel := context.WithTimeout(ctx, drainStallTimeout/2)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, s := range r.socketServers() {
-		all.Go(func() { s.Rest(ctx) })
+		all.Go(func() { s.Quiesce(ctx) })
 	}
 	all.Wait()
 }

@@ -39,7 +39,7 @@ func (n *testNode) qemu(commands ...string) {
 // after an engine has died and the daemon has been replaced.
 func TestSockets(t *testing.T) {
 	a, b := newTestNode(t, 0), newTestNode(t, 1)
-	a.sockets, a.grace = true, patience
+	a.sockets, a.grace = true, timeout
 	a.cfg.testDriver = a.openSockets
 	pa, pb := tcptest.Addr(t), tcptest.Addr(t)
 	a.up(pa, pb)
@@ -67,7 +67,7 @@ func TestSockets(t *testing.T) {
 	for range 3 {
 		a.stop()
 		a.restart()
-		noError(t, a.Settle(ctx))
+		noError(t, a.AwaitRecovery(ctx))
 	}
 	report, err := io.ReadAll(said)
 	if noError(t, err); load.Wait() != nil {
@@ -108,12 +108,12 @@ func (n *testNode) killEngine(ctx context.Context) {
 	if err == nil {
 		n.t.Fatal("the engine lives")
 	}
-	for end := time.Now().Add(patience); r.currentEngine() == old; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); r.currentEngine() == old; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			n.t.Fatal("no other engine")
 		}
 	}
-	noError(n.t, n.Settle(ctx))
+	noError(n.t, n.AwaitRecovery(ctx))
 }
 
 // holdOpen starts a qemu-io that takes commands from in. It waits for the prompt of qemu-io, because the
@@ -134,7 +134,7 @@ func (n *testNode) holdOpen(socket string) (user *exec.Cmd, in io.WriteCloser) {
 // awaitClient waits until the volume has a client, which may still be in its handshake.
 func (n *testNode) awaitClient() {
 	n.t.Helper()
-	for end := time.Now().Add(patience); len(n.Node.sockets().Clients(100)) == 0; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); len(n.Node.sockets().Clients(100)) == 0; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			n.t.Fatal("nobody uses the volume")
 		}
@@ -190,7 +190,7 @@ func TestSocketOrBlockDevice(t *testing.T) {
 				if got == want {
 					return
 				}
-			case <-time.After(patience):
+			case <-time.After(timeout):
 				t.Fatalf("no event says open:%v", want)
 			}
 		}
@@ -198,7 +198,7 @@ func TestSocketOrBlockDevice(t *testing.T) {
 	is(true)
 	n.stop()
 	n.restart()
-	noError(t, n.Settle(ctx))
+	noError(t, n.AwaitRecovery(ctx))
 	if res := n.Secondary(ctx, "r", false); res.Code != genl.SSDeviceInUse {
 		t.Errorf("secondary while a client is there: %v", res)
 	}
@@ -246,13 +246,13 @@ func TestSocketBecomesBlockDevice(t *testing.T) {
 
 	n.listed = ""
 	n.restart()
-	noError(t, n.Settle(ctx))
+	noError(t, n.AwaitRecovery(ctx))
 	n.live(100)
 	n.stop()
 
 	n.listed = "r\n"
 	n.restart()
-	noError(t, n.Settle(ctx))
+	noError(t, n.AwaitRecovery(ctx))
 	n.live(100)
 	if n.exists("nbd", "100.sock") || n.exists("nbd", "by-res", "r") {
 		t.Error("there is a socket beside the block device")

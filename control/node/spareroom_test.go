@@ -18,7 +18,7 @@ func TestSpareRoomIsKeptBeyondAPartialGrowth(t *testing.T) {
 	n, ctx := newTestNode(t, 0), context.Background()
 	f, err := os.OpenFile(n.file, os.O_RDWR, 0)
 	noError(t, err)
-	m, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: testSize})
+	m, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: testSize})
 	noError(t, err)
 	m.Super.RoomLimit, m.Super.HasSpareRoom = 8*mib, true
 	noError(t, m.Store(), f.Close())

@@ -57,7 +57,7 @@ func (r *resource) journalStaleUsers(s *replication.Status) {
 	}
 	r.mu.Unlock()
 	if isNews {
-		r.journalWithoutTurn()
+		r.updateJournal()
 	}
 }
 

@@ -68,7 +68,7 @@ func TestStaleUser(t *testing.T) {
 			must(t, "connect", b.Connect(ctx, b.peer(), genl.ConnectParms{}))
 			if c.hasNoDaemon {
 				a.restart()
-				noError(t, a.Settle(ctx))
+				noError(t, a.AwaitRecovery(ctx))
 			}
 			if c.peerStays {
 				b.await("the peer", upToDate)
@@ -79,7 +79,7 @@ func TestStaleUser(t *testing.T) {
 				a.find("r").reconcileOnce()
 				a.stop()
 				a.restart()
-				noError(t, a.Settle(ctx))
+				noError(t, a.AwaitRecovery(ctx))
 				a.await("the peer", bothSecondary)
 			}
 			if c.peerIsIdle {
@@ -153,7 +153,7 @@ func TestUserOfBlankVolumeIsNotStale(t *testing.T) {
 	n.stop()
 	n.keepOpen(100)
 	n.restart()
-	noError(t, n.Settle(t.Context()))
+	noError(t, n.AwaitRecovery(t.Context()))
 	must(t, "primary --force", n.Primary(t.Context(), "r", true))
 }
 

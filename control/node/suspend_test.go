@@ -43,7 +43,7 @@ func TestForcedDemotion(t *testing.T) {
 		if errno != int32(unix.EIO) {
 			t.Errorf("errno %d", errno)
 		}
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("the write is not answered")
 	}
 	if now := n.live(100); now.info.SrvFlags == d.info.SrvFlags || now.readOnly { // A new device means that the old users have gone.
@@ -92,7 +92,7 @@ func TestSuspendedRestart(t *testing.T) {
 		if errno != 0 {
 			t.Errorf("the write ended with errno %d", errno)
 		}
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("the write is not answered")
 	}
 	n.stop()

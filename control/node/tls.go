@@ -69,10 +69,10 @@ const (
 
 // tlsState is what is known of the encryption of a connection. The resource's mu guards it.
 type tlsState struct {
-	handshake  *ktls.Meeting // The latest handshake, or nil if there was none.
-	expires    time.Time     // When the first of the certificates expires; zero if unknown.
-	warning    string        // What an administrator has to attend to, or "".
-	keyWarning string        // The part of warning that the keyKeeper adds.
+	handshake  *ktls.HandshakeInfo // The latest handshake, or nil if there was none.
+	expires    time.Time           // When the first of the certificates expires; zero if unknown.
+	warning    string              // What an administrator has to attend to, or "".
+	keyWarning string              // The part of warning that the keyRenewer adds.
 }
 
 // encryptedConnection is a copy of what a review of the certificates needs to know of a connection with
@@ -80,7 +80,7 @@ type tlsState struct {
 type encryptedConnection struct {
 	peer      uint32
 	net       control.NetConf
-	handshake *ktls.Meeting
+	handshake *ktls.HandshakeInfo
 }
 
 func (r *resource) encryptedConnections() (all []encryptedConnection) {
@@ -95,7 +95,7 @@ func (r *resource) encryptedConnections() (all []encryptedConnection) {
 }
 
 // noteHandshake stores what the TLS handshake with a peer has shown.
-func (r *resource) noteHandshake(peer uint8, m *ktls.Meeting) {
+func (r *resource) noteHandshake(peer uint8, m *ktls.HandshakeInfo) {
 	r.mu.Lock()
 	r.tls[peer%maxNodes].handshake = m
 	r.mu.Unlock()
@@ -152,7 +152,7 @@ func (n *Node) predictConnect(c *encryptedConnection, now time.Time) error {
 	credentials, err := n.certificates.Load(tlsKeys(&c.net), now)
 	for _, at := range []time.Time{now, now.Add(reconnectTime)} {
 		if err == nil {
-			err = credentials.Foresee(c.handshake, c.net.Name, at)
+			err = credentials.Predict(c.handshake, c.net.Name, at)
 		}
 	}
 	return err

@@ -27,11 +27,11 @@ func keyBytes() uint64 {
 	return usual << 20
 }
 
-// renewalPatience is how long a renewal may fail before an administrator is warned.
-const renewalPatience = time.Minute
+// renewalTimeout is how long a renewal may fail before an administrator is warned.
+const renewalTimeout = time.Minute
 
-// keyKeeper renews the keys of one connection, for as long as the connection is up.
-type keyKeeper struct {
+// keyRenewer renews the keys of one connection, for as long as the connection is up.
+type keyRenewer struct {
 	r            *resource
 	engine       *engine.Engine
 	peer         uint8
@@ -44,20 +44,20 @@ type keyKeeper struct {
 
 // newKeyRenewer takes over the sockets of a new connection. If the peer cannot renew keys, the renewer can only warn,
 // and it does so after twice the usual amount of data.
-func (r *resource) newKeyKeeper(peer uint8, path route.Path, s *tcp.Result) *keyKeeper {
+func (r *resource) newKeyRenewer(peer uint8, path route.Path, s *tcp.Result) *keyRenewer {
 	limit := keyBytes()
 	if !s.Renewable {
 		limit *= 2
 	}
-	return &keyKeeper{r: r, engine: r.currentEngine(), peer: peer, path: path, secret: s.Secret, peerCanRenew: s.Renewable,
+	return &keyRenewer{r: r, engine: r.currentEngine(), peer: peer, path: path, secret: s.Secret, peerCanRenew: s.Renewable,
 		renewal: transport.NewRenewal(s.Data, s.Control, s.Ciphers, limit), done: make(chan struct{})}
 }
 
 // awaitKeyRenewer waits until the keyRenewer of the previous connection to a peer has ended. If that one were still
 // dialing, it would take the sockets that are meant for the next connection.
-func (r *resource) awaitKeyKeeper(peer uint8) {
+func (r *resource) awaitKeyRenewer(peer uint8) {
 	r.mu.Lock()
-	var keys *keyKeeper
+	var keys *keyRenewer
 	if d := r.dialings[peer]; d != nil {
 		keys = d.keys
 	}
@@ -67,10 +67,10 @@ func (r *resource) awaitKeyKeeper(peer uint8) {
 	}
 }
 
-func (k *keyKeeper) run() {
+func (k *keyRenewer) run() {
 	defer close(k.done)
 	defer k.warn("")
-	ctx, cancel := context.WithCancel(k.r.life)
+	ctx, cancel := context.WithCancel(k.r.lifetime)
 	defer cancel()
 	go func() {
 		<-k.renewal.Ended() // This happens with the end of the engine at the latest.
@@ -95,7 +95,7 @@ func (k *keyKeeper) run() {
 
 // renew connects new sockets and gives them to the link. It tries until it succeeds or ctx ends;
 // the connection goes on with its old keys meanwhile.
-func (k *keyKeeper) renew(ctx context.Context) {
+func (k *keyRenewer) renew(ctx context.Context) {
 	for ctx.Err() == nil {
 		k.r.mu.Lock()
 		p := k.r.planFor(k.peer) // The options may have changed.
@@ -111,7 +111,7 @@ func (k *keyKeeper) renew(ctx context.Context) {
 		}
 		why := "the peer did not connect"
 		params.Renewal, params.Trouble = true, func(err error) { why = err.Error() }
-		try, cancel := context.WithTimeout(ctx, renewalPatience)
+		try, cancel := context.WithTimeout(ctx, renewalTimeout)
 		sockets, err := k.r.n.connector.Dial(try, params)
 		if err == nil {
 			cancel()
@@ -129,7 +129,7 @@ func (k *keyKeeper) renew(ctx context.Context) {
 }
 
 // warn sets the warning about the connection's keys that status and the log show. An empty text clears it.
-func (k *keyKeeper) warn(text string) {
+func (k *keyRenewer) warn(text string) {
 	k.r.mu.Lock()
 	k.r.tls[k.peer].keyWarning = text
 	k.r.mu.Unlock()

@@ -21,8 +21,8 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 			continue
 		}
 		r.logTransition(t)
-		r.noteForMends(t)
-		r.noteForKeepers(t)
+		r.wakeRepairer(t)
+		r.notifyManagers(t)
 		if t.Kind == replication.StSyncDone {
 			r.rescued.EndResync()
 		}
@@ -139,7 +139,7 @@ func (r *resource) closeDetachedBackingLater(number uint32) {
 	r.spawn(func() {
 		for _, v := range r.volumeList() {
 			if v.number == number {
-				r.closeDetachedBacking(r.life, v)
+				r.closeDetachedBacking(r.lifetime, v)
 			}
 		}
 	})

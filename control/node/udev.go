@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // writeUdevFile writes the file from which the udev rules learn the names of a device, and whether udev
@@ -57,5 +57,5 @@ func (r *resource) announceDevices(ctx context.Context, again bool) {
 }
 
 func (r *resource) udevFile(v *volume) string {
-	return kept.Udev.Path(r.n.cfg.RunDir, v.minor)
+	return statefile.Udev.Path(r.n.cfg.RunDir, v.minor)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
-// statusInquiryPatience is how long a status waits for the kernel to say whether a device is open.
-const statusInquiryPatience = 500 * time.Millisecond
+// statusInquiryTimeout is how long a status waits for the kernel to say whether a device is open.
+const statusInquiryTimeout = 500 * time.Millisecond
 
 // openMinors returns, for each minor of the given resources, whether its block device or socket is in use. It waits a
 // moment for the kernel if the last answer has expired.
@@ -22,7 +22,7 @@ func (n *Node) openMinors(all []*resource) map[uint32]bool {
 			devices, _ := r.openableDevices()
 			ids = append(ids, devices...)
 		}
-		users.Settle(ids, statusInquiryPatience)
+		users.Settle(ids, statusInquiryTimeout)
 	}
 	used := map[uint32]bool{}
 	for minor, use := range n.uses(all) {
@@ -151,7 +151,7 @@ func (w *openWatcher) run(ctx context.Context, n *Node, users *openers.Tracker) 
 		select {
 		case <-ctx.Done():
 			return
-		case <-users.Stirred():
+		case <-users.Changed():
 		case <-w.closeExpected:
 		case <-tick:
 		}
@@ -168,7 +168,7 @@ func (w *openWatcher) run(ctx context.Context, n *Node, users *openers.Tracker) 
 		}
 		last = now
 		// Each round costs some system calls for each device, so the rounds get a quarter of the time.
-		time.Sleep(min(3*time.Since(begin), longestThrottle))
+		time.Sleep(min(3*time.Since(begin), maxThrottle))
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -17,9 +17,9 @@ import (
 
 // unfinishedVerifies are the verifies of a resource that run, or were cut short.
 type unfinishedVerifies struct {
-	mu       sync.Mutex
-	running  []verifies.Verify
-	cutShort []verifies.Verify
+	mu          sync.Mutex
+	running     []verifies.Verify
+	interrupted []verifies.Verify
 
 	// fileMu is held while the file is read or written. Its file system may hang, so only goroutines that
 	// nobody waits for take it.
@@ -36,7 +36,7 @@ func (r *resource) loadVerifies() {
 	go func() {
 		defer u.fileMu.Unlock()
 		var left []verifies.Verify
-		err := r.home.Use(kept.Verifies, func(file string) (err error) {
+		err := r.home.Use(statefile.Verifies, func(file string) (err error) {
 			left, err = verifies.Load(file)
 			return err
 		})
@@ -45,7 +45,7 @@ func (r *resource) loadVerifies() {
 		}
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		u.cutShort = append(u.cutShort, left...)
+		u.interrupted = append(u.interrupted, left...)
 	}()
 }
 
@@ -68,7 +68,7 @@ func (r *resource) noteVerify(t replication.Transition, list []replication.Trans
 	}
 	u := &r.verifies
 	u.mu.Lock()
-	u.cutShort = slices.DeleteFunc(u.cutShort, isThis)
+	u.interrupted = slices.DeleteFunc(u.interrupted, isThis)
 	if i := slices.IndexFunc(u.running, isThis); i >= 0 {
 		this = u.running[i]
 		u.running = slices.Delete(u.running, i, i+1)
@@ -77,7 +77,7 @@ func (r *resource) noteVerify(t replication.Transition, list []replication.Trans
 	case isVerify(to):
 		u.running = append(u.running, this)
 	case to != state.Established || slices.ContainsFunc(list, isChangeOfDisk):
-		u.cutShort = append(u.cutShort, this)
+		u.interrupted = append(u.interrupted, this)
 	}
 	u.mu.Unlock()
 	if r.n.keepsVotes() {
@@ -90,20 +90,20 @@ func (r *resource) storeVerifies() {
 	u.fileMu.Lock()
 	defer u.fileMu.Unlock()
 	u.mu.Lock()
-	all := slices.Concat(u.running, u.cutShort)
+	all := slices.Concat(u.running, u.interrupted)
 	u.mu.Unlock()
-	if err := r.home.Use(kept.Verifies, func(file string) error { return verifies.Store(file, all) }); err != nil {
+	if err := r.home.Use(statefile.Verifies, func(file string) error { return verifies.Store(file, all) }); err != nil {
 		r.log.Warn().Err(err).Msg("after a reboot it will not be known whether a verify was cut short")
 	}
 }
 
-func (r *resource) addCutVerifies(out *control.Resource) {
+func (r *resource) addInterruptedVerifies(out *control.Resource) {
 	u := &r.verifies
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for _, v := range u.cutShort {
+	for _, v := range u.interrupted {
 		if c := out.Connection(v.Peer); c != nil && c.PeerDevice(v.Volume) != nil {
-			c.PeerDevice(v.Volume).Facts.CutVerifyBegun = uint64(v.Begun)
+			c.PeerDevice(v.Volume).Facts.InterruptedVerifyBegun = uint64(v.Begun)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func (r *resource) addCutVerifies(out *control.Resource) {
 func addLastVerifies(out *control.Connection, c *replication.ConnStatus) {
 	for i := range c.Devices {
 		if p, last := out.PeerDevice(uint32(c.Devices[i].Vol)), c.Devices[i].LastVerify; p != nil {
-			p.Facts.VerifyIsThrough, p.Facts.VerifyFound, p.Facts.VerifySkipped = last.IsThrough, last.Found, last.Skipped
+			p.Facts.VerifyIsComplete, p.Facts.VerifyFound, p.Facts.VerifySkipped = last.IsThrough, last.Found, last.Skipped
 		}
 	}
 }

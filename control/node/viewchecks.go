@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/internal/view/views"
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -21,19 +21,19 @@ import (
 
 // checkPeersAnswer sends a request to every reachable good disk, so that each either answers or loses its connection. A
 // Secondary would otherwise notice only at its next ping that it is cut off, and its Primary may have gone on by then.
-func (r *resource) hearFromPeers(ctx context.Context) error {
+func (r *resource) checkPeersAnswer(ctx context.Context) error {
 	s := r.status()
 	if s.Role == state.Primary || len(s.Devices) == 0 {
 		return nil
 	}
-	if _, err := r.currentEngine().Look(ctx, s.Devices[0].Vol, look.Request{Kind: look.Holes, Bytes: unit.BlockSize}, nil); err != nil {
+	if _, err := r.currentEngine().Compare(ctx, s.Devices[0].Vol, compare.Request{Kind: compare.Holes, Bytes: unit.BlockSize}, nil); err != nil {
 		return fmt.Errorf("it is not known whether this node has the present data, because its peers do not answer: %w. See urbdadm health", err)
 	}
 	return nil
 }
 
 // checkCurrent refuses a view whose data may have been out of date when it was opened.
-func checkPresent(o *views.Opened) error {
+func checkCurrent(o *views.Opened) error {
 	switch {
 	case !o.Answer.HasQuorum:
 		return errors.New("this node has no quorum, so its data may be old. Use a node that has quorum")
@@ -47,7 +47,7 @@ func checkPresent(o *views.Opened) error {
 // divergentBlocks compares again the blocks in which the last scrubs have left differences, because applications may
 // have written them since. It refuses a disk that is outvoted, and returns the blocks in which no disk is known to be
 // right.
-func (r *resource) doubtedBlocks(ctx context.Context) (doubted []protocol.Place, _ error) {
+func (r *resource) divergentBlocks(ctx context.Context) (suspect []protocol.Range, _ error) {
 	self, known := r.status().NodeID, r.scrubs.Scrubs()
 	outvoted := fmt.Errorf("a scrub has found wrong blocks on this node's disk. Use another node, or run 'urbdadm scrub %s --repair'", r.name())
 	scrubs := []*control.Scrub{known.Complete}
@@ -66,29 +66,29 @@ func (r *resource) doubtedBlocks(ctx context.Context) (doubted []protocol.Place,
 			if !listed.Differs || listed.Outvoted != 0 && !wasOutvoted {
 				continue
 			}
-			place := protocol.Place{Volume: int(listed.Volume), Offset: int64(listed.Offset), Length: int64(listed.Bytes)}
+			place := protocol.Range{Volume: int(listed.Volume), Offset: int64(listed.Offset), Length: int64(listed.Bytes)}
 			switch isCompared, differs := r.compareAgain(ctx, place); {
 			case wasOutvoted && (differs || !isCompared):
 				return nil, outvoted
 			case differs: // Without a second disk in reach, this copy is the best that a backup can get.
-				doubted = append(doubted, place)
+				suspect = append(suspect, place)
 			}
 		}
 	}
-	return doubted, nil
+	return suspect, nil
 }
 
 // compareAgain reports whether at least two disks were compared in a range, and whether they differ.
-func (r *resource) compareAgain(ctx context.Context, p protocol.Place) (isCompared, differs bool) {
-	const mostCompared = 4 * mend.ExtentBytes // A view does not wait for more, so only the beginning of a longer range is compared.
-	report, err := r.copiesOf(p.Volume).Compare(ctx, mend.Range{Offset: uint64(p.Offset), Bytes: uint32(min(p.Length, mostCompared))})
-	return err == nil && report.Copies > 1 && p.Length <= mostCompared, slices.ContainsFunc(report.Blocks, mend.Block.Differs)
+func (r *resource) compareAgain(ctx context.Context, p protocol.Range) (isCompared, differs bool) {
+	const maxCompared = 4 * repair.ExtentBytes // A view does not wait for more, so only the beginning of a longer range is compared.
+	report, err := r.copiesOf(p.Volume).Compare(ctx, repair.Range{Offset: uint64(p.Offset), Bytes: uint32(min(p.Length, maxCompared))})
+	return err == nil && report.Copies > 1 && p.Length <= maxCompared, slices.ContainsFunc(report.Blocks, repair.Block.Differs)
 }
 
 // repairForView returns when a range that the owner of a view could not read is repaired. The comparison makes the core
 // notice the bad sector, and the usual repair follows.
-func (r *resource) mendForView(p protocol.Place) error {
-	ctx, cancel := context.WithTimeout(r.life, protocol.MendPatience)
+func (r *resource) repairForView(p protocol.Range) error {
+	ctx, cancel := context.WithTimeout(r.lifetime, protocol.RepairTimeout)
 	defer cancel()
 	if p.Offset < 0 || p.Length <= 0 {
 		return errors.New("that range is not within a volume")
@@ -98,8 +98,8 @@ func (r *resource) mendForView(p protocol.Place) error {
 	if i < 0 || uint64(p.Offset) >= s.Devices[i].Size.Bytes() {
 		return errors.New("the volume has changed meanwhile")
 	}
-	first, end := unit.Outward(unit.SectorsOf(uint64(p.Offset)), unit.SectorsOf(uint64(min(p.Length, 8*mend.ExtentBytes)+unit.SectorSize-1)))
-	span := look.Span{From: first.Sector(), End: min(end.Sector(), s.Devices[i].Size)}
+	first, end := unit.Outward(unit.SectorsOf(uint64(p.Offset)), unit.SectorsOf(uint64(min(p.Length, 8*repair.ExtentBytes)+unit.SectorSize-1)))
+	span := compare.Span{From: first.Sector(), End: min(end.Sector(), s.Devices[i].Size)}
 	isCompared := false
 	for backoff := compareBackoff; ; {
 		s := r.status()
@@ -136,7 +136,7 @@ func (r *resource) diskIsInUse(ctx context.Context, s *replication.Status, volum
 	}
 	v := r.volumeByNumber(volume)
 	wasLeftBehind, err := r.currentEngine().DiskWasLeftBehind(ctx, uint16(volume))
-	if err == nil && !wasLeftBehind && (v == nil || !r.awaitsComeback(v)) {
+	if err == nil && !wasLeftBehind && (v == nil || !r.awaitsReattach(v)) {
 		err = fmt.Errorf("the disk was given up. See 'urbdadm health %s'", r.name())
 	}
 	return false, err
@@ -144,21 +144,21 @@ func (r *resource) diskIsInUse(ctx context.Context, s *replication.Status, volum
 
 // compareForView makes the core notice the bad sectors of a range. It returns an error if one of them cannot be
 // repaired.
-func (r *resource) compareForView(ctx context.Context, volume int, span look.Span) (isCompared bool, _ error) {
-	report, err := r.copiesOf(volume).Compare(ctx, mend.Range{Offset: span.From.Bytes(), Bytes: uint32((span.End - span.From).Bytes())})
+func (r *resource) compareForView(ctx context.Context, volume int, span compare.Span) (isCompared bool, _ error) {
+	report, err := r.copiesOf(volume).Compare(ctx, repair.Range{Offset: span.From.Bytes(), Bytes: uint32((span.End - span.From).Bytes())})
 	switch {
-	case err != nil && !errors.Is(err, mend.ErrInterrupted):
+	case err != nil && !errors.Is(err, repair.ErrInterrupted):
 		return false, err
-	case slices.ContainsFunc(report.Blocks, mend.Block.IsLost):
+	case slices.ContainsFunc(report.Blocks, repair.Block.IsLost):
 		return false, fmt.Errorf("no disk in reach can read it. See 'urbdadm health %s'", r.name())
-	case slices.ContainsFunc(report.Blocks, mend.Block.Differs):
+	case slices.ContainsFunc(report.Blocks, repair.Block.Differs):
 		return false, fmt.Errorf("the other copies differ there. Run 'urbdadm scrub %s'", r.name())
 	}
 	return err == nil, nil
 }
 
-func listsUnreadable(s *replication.Status, volume int, span look.Span) bool {
-	overlaps := func(bad look.Span) bool { return bad.From < span.End && span.From < bad.End }
+func listsUnreadable(s *replication.Status, volume int, span compare.Span) bool {
+	overlaps := func(bad compare.Span) bool { return bad.From < span.End && span.From < bad.End }
 	return slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool {
 		return d.Vol == volume && slices.ContainsFunc(d.Unreadable, overlaps)
 	})

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/internal/view/views"
 	"github.com/urbd/urbd/replication"
@@ -20,7 +20,7 @@ import (
 // This file opens frozen views, and hands the changed-block tracking of each disk over to the next daemon.
 
 func (n *Node) serveViews() {
-	l, err := views.Listen(n.cfg.RunDir, views.Daemon{Open: n.openView, Mend: n.mendForView,
+	l, err := views.Listen(n.cfg.RunDir, views.Daemon{Open: n.openView, Repair: n.repairForView,
 		Find: forBlock(n, (*resource).findBlock), CopiesOf: forBlock(n, (*resource).copiesOfBlock), Accept: forBlock(n, (*resource).acceptBlock)})
 	if err != nil {
 		n.cfg.Log.Warn().Err(err).Msg("views and backups will not work")
@@ -42,12 +42,12 @@ func (n *Node) viewedResource(name string) (*resource, error) {
 	return r, nil
 }
 
-func (n *Node) mendForView(name string, unreadable protocol.Place) error {
+func (n *Node) repairForView(name string, unreadable protocol.Range) error {
 	r, err := n.viewedResource(name)
 	if err != nil {
 		return err
 	}
-	return r.mendForView(unreadable)
+	return r.repairForView(unreadable)
 }
 
 func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
@@ -55,12 +55,12 @@ func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
 	if err == nil && !request.Force {
 		err = r.refuseIfRemoved()
 	}
-	var doubted []protocol.Place
+	var suspect []protocol.Range
 	if err == nil && !request.Force {
-		ctx, cancel := context.WithTimeout(r.life, settlePatience)
+		ctx, cancel := context.WithTimeout(r.lifetime, viewSettleTimeout)
 		defer cancel()
-		if doubted, err = r.doubtedBlocks(ctx); err == nil {
-			err = r.hearFromPeers(ctx)
+		if suspect, err = r.divergentBlocks(ctx); err == nil {
+			err = r.checkPeersAnswer(ctx)
 		}
 	}
 	if err != nil {
@@ -74,9 +74,9 @@ func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Answer.Doubted = doubted
+	o.Answer.Disputed = suspect
 	if err = r.describeView(o); err == nil && !request.Force {
-		err = checkPresent(o)
+		err = checkCurrent(o)
 	}
 	if err == nil {
 		err = r.checkNoRestoreSince(restored)
@@ -85,8 +85,8 @@ func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
 		go o.Close() // It may wait for a disk that hangs.
 		return nil, err
 	}
-	o.Rotten = func(p protocol.Place) { // The write may leave corrupt blocks in the same grain.
-		r.haveMended(volumeRange{p.Volume, uint64(p.Offset), uint32(p.Length)})
+	o.Corrupt = func(p protocol.Range) { // The write may leave corrupt blocks in the same grain.
+		r.requestRepair(volumeRange{p.Volume, uint64(p.Offset), uint32(p.Length)})
 	}
 	o.Ended = func(why error) {
 		if why != nil { // The owner reports it, and the volume has not suffered, so it is no warning.
@@ -139,19 +139,19 @@ func (r *resource) describeView(o *views.Opened) error {
 		o.Disks = append(o.Disks, file)
 		o.Answer.HasQuorum = o.Answer.HasQuorum && !d.NoQuorum
 		o.Answer.Volumes = append(o.Answer.Volumes, protocol.Volume{Number: d.Vol, Size: int64(d.Size.Bytes()),
-			HasChanges: o.Changes[i] != nil, HasSums: o.View.Volumes[i].HasSums, Current: d.CurrentUUID, Disk: stamp, Ancestors: facts.Ancestors})
+			HasChanges: o.Changes[i] != nil, HasChecksums: o.View.Volumes[i].HasChecksums, Current: d.CurrentUUID, Disk: stamp, Ancestors: facts.Ancestors})
 	}
 	select {
 	case <-o.View.Settled():
 	case <-o.View.Broken():
 	case <-o.Dead:
-	case <-time.After(settlePatience):
-		return fmt.Errorf("a disk has not finished its requests within %v. See urbdadm health", settlePatience)
+	case <-time.After(viewSettleTimeout):
+		return fmt.Errorf("a disk has not finished its requests within %v. See urbdadm health", viewSettleTimeout)
 	}
 	return o.View.Err()
 }
 
-const settlePatience = 30 * time.Second
+const viewSettleTimeout = 30 * time.Second
 
 func (r *resource) diskForReading(number int) (file *os.File, stamp uint64, err error) {
 	v := r.volumeByNumber(number)
@@ -172,10 +172,10 @@ func (r *resource) diskForReading(number int) (file *os.File, stamp uint64, err 
 
 // changesFile is the handover file in which a daemon leaves the changed blocks of a volume. Every release empties that
 // folder before it attaches a disk, so the file cannot outlive a write by a daemon that does not know it.
-func (n *Node) changesFile(minor uint32) string { return kept.Changes.Path(n.cfg.RunDir, minor) }
+func (n *Node) changesFile(minor uint32) string { return statefile.Changes.Path(n.cfg.RunDir, minor) }
 
 // handOverChanges writes the handover file of each volume. It is called when the engine has ended as planned.
-func (r *resource) bequeathChanges() {
+func (r *resource) handOverChanges() {
 	e := r.currentEngine()
 	if e == nil {
 		return
@@ -184,17 +184,17 @@ func (r *resource) bequeathChanges() {
 	defer r.followersMu.Unlock()
 	for _, v := range r.volumeList() {
 		if recent := e.LastChanges(uint16(v.number)); recent != nil {
-			err := v.followers.Bequeath(r.n.changesFile(v.minor), views.Handing{Disk: v.stamp, Size: recent.Size(), At: sinceBoot()}, recent)
+			err := v.followers.WriteHandover(r.n.changesFile(v.minor), views.HandoverKey{Disk: v.stamp, Size: recent.Size(), At: sinceBoot()}, recent)
 			r.logLostChanges(v, err)
 		}
 	}
 }
 
 // claimHandoverFiles takes the files that the last daemon has left for a resource.
-func (r *resource) claimChanges() {
+func (r *resource) claimHandoverFiles() {
 	for _, v := range r.volumeList() {
 		var err error
-		if v.bequest, err = views.Claim(r.n.changesFile(v.minor)); !errors.Is(err, fs.ErrNotExist) {
+		if v.handoverFile, err = views.Claim(r.n.changesFile(v.minor)); !errors.Is(err, fs.ErrNotExist) {
 			r.logLostChanges(v, err)
 		}
 	}
@@ -203,17 +203,17 @@ func (r *resource) claimChanges() {
 // inheritChanges has a new engine go on with the changed blocks that the last daemon has tracked. It is called after
 // the attach, and before any peer or application can write.
 func (r *resource) inheritChanges(ctx context.Context, v *volume) {
-	b := v.bequest
+	b := v.handoverFile
 	if b == nil {
 		return
 	}
-	v.bequest = nil
+	v.handoverFile = nil
 	defer b.Close()
 	d, err := r.sizedStatus(v)
 	if err != nil || v.disk == nil {
 		return
 	}
-	followers, recent, err := b.Inherit(views.Handing{Disk: v.stamp, Size: int64(d.Size.Bytes()), At: sinceBoot()})
+	followers, recent, err := b.Load(views.HandoverKey{Disk: v.stamp, Size: int64(d.Size.Bytes()), At: sinceBoot()})
 	if err == nil {
 		r.followersMu.Lock()
 		defer r.followersMu.Unlock()

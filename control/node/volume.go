@@ -14,8 +14,8 @@ import (
 func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, c control.DeviceConf) control.Result {
 	return n.change(ctx, name, func(r *resource) control.Result {
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: c.IntentionalDiskless,
-			Vote: r.loadVote(number), Sightings: r.loadSightings(number, replication.OfSightings),
-			Generation: r.loadSightings(number, replication.OfGeneration)})
+			Vote: r.loadVote(number), HighWaterMarks: r.loadSideFile(number, replication.OfHighWaterMarks),
+			Generation: r.loadSideFile(number, replication.OfGeneration)})
 		if !res.Succeeded() {
 			return res
 		}
@@ -33,7 +33,7 @@ func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, 
 func (n *Node) DelMinor(ctx context.Context, minor uint32) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		r.closeDetachedBacking(ctx, v)
-		if control.IsDown(ctx) && r.hasComeBack(v) { // The disk was still away when down planned its steps.
+		if control.IsDown(ctx) && r.wasReattached(v) { // The disk was still away when down planned its steps.
 			if res := r.detach(ctx, v, genl.DetachParms{}); !res.Succeeded() {
 				return res
 			}
@@ -51,7 +51,7 @@ func (n *Node) DelMinor(ctx context.Context, minor uint32) control.Result {
 			}
 			return res
 		}
-		r.barComeback(v, true)
+		r.cancelReattach(v, true)
 		r.mu.Lock()
 		r.volumes = slices.DeleteFunc(r.volumes, func(o *volume) bool { return o == v })
 		for _, c := range r.conns { // The next volume with that number begins with the defaults.

@@ -19,16 +19,16 @@ import (
 // may run in another mount namespace.
 
 // folderCheckTimeout is how long a check of the folder may take. Its file system may hang.
-const folderPatience = 3 * time.Second
+const folderCheckTimeout = 3 * time.Second
 
 // folderChecks lets one check of the folder run at a time, so that a folder that hangs costs one thread.
-type folderLooks struct {
+type folderChecks struct {
 	mu      sync.Mutex
-	running *folderLook
+	running *folderCheck
 }
 
 // folderCheck is one check of the folder. The fields below done are valid when done is closed.
-type folderLook struct {
+type folderCheck struct {
 	deadline time.Time
 	done     chan struct{}
 
@@ -39,40 +39,40 @@ type folderLook struct {
 }
 
 // checkVoteFolder begins a check of the folder, or returns the one that is under way.
-func (n *Node) lookAtVotes() *folderLook {
-	looks := &n.folderLooks
-	looks.mu.Lock()
-	defer looks.mu.Unlock()
-	if looks.running != nil {
-		return looks.running
+func (n *Node) checkVoteFolder() *folderCheck {
+	checks := &n.folderChecks
+	checks.mu.Lock()
+	defer checks.mu.Unlock()
+	if checks.running != nil {
+		return checks.running
 	}
-	look := &folderLook{deadline: time.Now().Add(folderPatience), done: make(chan struct{}), gone: map[string]bool{}}
-	looks.running = look
+	check := &folderCheck{deadline: time.Now().Add(folderCheckTimeout), done: make(chan struct{}), gone: map[string]bool{}}
+	checks.running = check
 	go func() {
 		folder := votes.Dir(n.cfg.VarLib, "")
-		look.unwritable, look.volatile = machine.WhyUnwritable(folder), machine.WhyVolatile(folder)
+		check.unwritable, check.volatile = machine.WhyUnwritable(folder), machine.WhyVolatile(folder)
 		for _, r := range n.resourceList() {
-			look.gone[r.name()] = r.hasLostVoteFiles()
+			check.gone[r.name()] = r.hasLostVoteFiles()
 		}
-		look.keysUnstored = n.writeBackKeys()
-		looks.mu.Lock()
-		looks.running = nil
-		looks.mu.Unlock()
-		close(look.done)
+		check.keysUnstored = n.writeBackKeys()
+		checks.mu.Lock()
+		checks.running = nil
+		checks.mu.Unlock()
+		close(check.done)
 	}()
-	return look
+	return check
 }
 
 // watchVoteFolder tells the peers of all resources whenever the folder begins or ceases to fail, until end is called.
 func (n *Node) watchVoteFolder() (end func()) {
 	ctx, end := context.WithCancel(context.Background())
 	if n.keepsVotes() {
-		look := func() string { return machine.WhyUnwritable(votes.Dir(n.cfg.VarLib, "")) }
+		check := func() string { return machine.WhyUnwritable(votes.Dir(n.cfg.VarLib, "")) }
 		go n.keepKeysStored(ctx)
-		go machine.WatchFolder(ctx, folderPatience, look, func(why string) {
+		go machine.WatchFolder(ctx, folderCheckTimeout, check, func(why string) {
 			n.votesUnwritable.Store(why != "")
 			for _, r := range n.resourceList() {
-				r.tellOfVote()
+				r.announceVote()
 			}
 		})
 	}
@@ -90,26 +90,26 @@ func (r *resource) hasLostVoteFiles() bool {
 		return false
 	}
 	files, err := os.ReadDir(dir)
-	isVote := func(f fs.DirEntry) bool { return !votes.IsSightings(f.Name()) }
+	isVote := func(f fs.DirEntry) bool { return !votes.IsHighWater(f.Name()) }
 	isEmpty := errors.Is(err, fs.ErrNotExist) || err == nil && !slices.ContainsFunc(files, isVote)
 	return isEmpty && dir == votes.Dir(r.n.cfg.VarLib, r.name()) // It may have been renamed meanwhile.
 }
 
 // addVoteFacts adds the result of a check of the folder to resources that are being examined.
-func (n *Node) addVoteFacts(look *folderLook, all []control.Resource) {
-	limit := time.NewTimer(time.Until(look.deadline))
+func (n *Node) addVoteFacts(check *folderCheck, all []control.Resource) {
+	limit := time.NewTimer(time.Until(check.deadline))
 	defer limit.Stop()
 	select {
-	case <-look.done:
+	case <-check.done:
 	case <-limit.C:
 	}
 	for i := range all {
 		f := &all[i].Facts
 		f.VoteFolder = fitNetlink(n.cfg.VarLib)
 		select {
-		case <-look.done:
-			f.VotesUnwritable, f.VotesVolatile, f.VotesGone = fitNetlink(look.unwritable), fitNetlink(look.volatile), look.gone[all[i].Name]
-			if err := look.keysUnstored[all[i].Name]; err != nil {
+		case <-check.done:
+			f.VotesUnwritable, f.VotesVolatile, f.VotesGone = fitNetlink(check.unwritable), fitNetlink(check.volatile), check.gone[all[i].Name]
+			if err := check.keysUnstored[all[i].Name]; err != nil {
 				f.KeysUnstored = fitNetlink(err.Error())
 			}
 		default:
@@ -122,7 +122,7 @@ func (n *Node) addVoteFacts(look *folderLook, all []control.Resource) {
 func (n *Node) ExamineVoteFolder() genl.ResourceFacts {
 	none := make([]control.Resource, 1)
 	if n.keepsVotes() {
-		n.addVoteFacts(n.lookAtVotes(), none)
+		n.addVoteFacts(n.checkVoteFolder(), none)
 	}
 	return none[0].Facts
 }

@@ -37,7 +37,7 @@ type voteNotes struct {
 
 // trackConnectedPeers announces the vote if the connected peers have changed in s, a state that is being published.
 // mayHaveMissed says that states were dropped, so that a peer may have reconnected unnoticed.
-func (r *resource) followReach(s *replication.Status, mayHaveMissed bool) {
+func (r *resource) trackConnectedPeers(s *replication.Status, mayHaveMissed bool) {
 	var reaches, readers uint32
 	for i := range s.Conns {
 		if c := &s.Conns[i]; c.State == state.Connected {
@@ -51,12 +51,12 @@ func (r *resource) followReach(s *replication.Status, mayHaveMissed bool) {
 	v.reaches, v.readers = reaches, readers
 	v.mu.Unlock()
 	if isNews || mayHaveMissed {
-		r.tellOfVote()
+		r.announceVote()
 	}
 }
 
 // announceVote has the current voteNote sent to all peers. It never waits.
-func (r *resource) tellOfVote() {
+func (r *resource) announceVote() {
 	v := &r.voteNotes
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -71,14 +71,14 @@ func (r *resource) tellOfVote() {
 func (r *resource) sendVoteNotes() {
 	for v := &r.voteNotes; ; {
 		v.mu.Lock()
-		isDue, reaches, readers := v.isDue && r.life.Err() == nil, v.reaches, v.readers
+		isDue, reaches, readers := v.isDue && r.lifetime.Err() == nil, v.reaches, v.readers
 		v.isDue, v.isSending = false, isDue
 		v.mu.Unlock()
 		if !isDue {
 			return
 		}
-		if r.sendVoteNote(reaches, readers) != nil && pause.For(r.life, time.Second) == nil {
-			r.tellOfVote()
+		if r.sendVoteNote(reaches, readers) != nil && pause.For(r.lifetime, time.Second) == nil {
+			r.announceVote()
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (r *resource) sendVoteNote(reaches, readers uint32) error {
 			note.HostsWitness = true
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.life, statusPatience)
+	ctx, cancel := context.WithTimeout(r.lifetime, statusTimeout)
 	defer cancel()
 	for peer := range uint8(maxNodes) {
 		if readers&(1<<peer) == 0 {
@@ -133,14 +133,14 @@ func (r *resource) addVoteNote(c *control.Connection, level release.Level) {
 	f := &c.Facts
 	if l := r.witnessLink(c.PeerNodeID); l != nil {
 		f.IsLocalWitness = l.IsLocal()
-		if news := l.News(); news != nil {
-			f.TellsOfVote, f.Reaches, f.CannotStoreVote = true, news.Reaches, news.CannotStore
+		if news := l.Status(); news != nil {
+			f.ReportsVote, f.Reaches, f.CannotStoreVote = true, news.Reaches, news.CannotStore
 		}
 		return
 	}
 	r.voteNotes.mu.Lock()
 	defer r.voteNotes.mu.Unlock()
 	if note := r.voteNotes.heard[c.PeerNodeID%maxNodes]; note != nil && level >= release.Oldest {
-		f.TellsOfVote, f.Reaches, f.CannotStoreVote, f.HostsWitness = true, note.Reaches, note.CannotStore, note.HostsWitness
+		f.ReportsVote, f.Reaches, f.CannotStoreVote, f.HostsWitness = true, note.Reaches, note.CannotStore, note.HostsWitness
 	}
 }

@@ -12,10 +12,10 @@ import (
 
 // This file finds out before an upgrade whether the next daemon could store its votes.
 
-// probePatience is how long the votes of one resource may take to be written.
-const probePatience = 5 * time.Second
+// probeTimeout is how long the votes of one resource may take to be written.
+const probeTimeout = 5 * time.Second
 
-var errStoreHangs = fmt.Errorf("its file system has not answered for %v", probePatience)
+var errStoreHangs = fmt.Errorf("its file system has not answered for %v", probeTimeout)
 
 // CheckVoteStore returns an error if I/O would wait after an upgrade, because of the folder of the votes. A Primary
 // under a record has to store a vote before it serves again. And a folder that hangs holds up the whole hand-over,
@@ -26,7 +26,7 @@ func (n *Node) CheckVoteStore() error {
 	}
 	for _, r := range n.resourceList() {
 		switch err := r.probeVotes(); {
-		case err == nil, r.life.Err() != nil:
+		case err == nil, r.lifetime.Err() != nil:
 		case errors.Is(err, errStoreHangs), r.isPrimary():
 			return fmt.Errorf("resource %s cannot store its vote in %s: %w", r.name(), n.cfg.VarLib, err)
 		}
@@ -47,12 +47,12 @@ func (r *resource) probeVotes() error {
 		var err error
 		for _, d := range devices {
 			if err == nil && (d.Promise == replication.PromiseRecord || r.hasVoteFile) {
-				err = votes.Probe(r.life, r.voteFile(uint32(d.Vol)))
+				err = votes.Probe(r.lifetime, r.voteFile(uint32(d.Vol)))
 			}
 		}
 		result <- err
 	}()
-	limit := time.NewTimer(probePatience)
+	limit := time.NewTimer(probeTimeout)
 	defer limit.Stop()
 	select {
 	case err := <-result:

@@ -59,53 +59,53 @@ func (r *resource) hasStoredVotes() bool {
 // next engine has already loaded the previous vote.
 func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	if x.Of != replication.OfVote {
-		r.storeSightings(e, x)
+		r.storeSideFile(e, x)
 		return
 	}
 	r.voteMu.Lock()
-	if r.currentEngine() != e || r.life.Err() != nil {
+	if r.currentEngine() != e || r.lifetime.Err() != nil {
 		r.voteMu.Unlock()
 		return
 	}
-	err := votes.Store(r.life, r.voteFile(uint32(x.Vol)), x.Data)
+	err := votes.Store(r.lifetime, r.voteFile(uint32(x.Vol)), x.Data)
 	isNews := r.voteFails != (err != nil)
 	r.voteFails = err != nil
 	r.hasVoteFile = r.hasVoteFile || err == nil
 	r.voteMu.Unlock()
-	if isNews && err != nil && r.life.Err() == nil {
+	if isNews && err != nil && r.lifetime.Err() == nil {
 		r.log.Error().EmbedObject(logbook.Shown).Err(err).Int("volume", x.Vol).
 			Msg("the vote could not be stored, so this node does not count for quorum. Make the directory writable; urbd tries again every second")
 	}
 	// An error means that the engine has ended, and nobody waits for the answer.
-	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: err != nil})
+	_, _ = e.Command(r.lifetime, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: err != nil})
 }
 
 // sideFiles has the files that lie beside a vote, which are the peers' high-water marks and the newest generation. It
 // also has what the log says if one of them cannot be stored.
-var sightingsFiles = [...]struct {
+var sideFiles = [...]struct {
 	beside   func(vote string) string
 	unstored string
 }{
-	replication.OfSightings: {votes.SightingsFile,
+	replication.OfHighWaterMarks: {votes.HighWaterFile,
 		"what this node has seen of its peers could not be stored, so a restored snapshot may go unnoticed. Make the directory writable"},
 	replication.OfGeneration: {votes.GenerationFile,
 		"the newest generation could not be stored, so writes wait if their quorum needs this node. Make the directory writable; urbd tries again every second"},
 }
 
 // loadSideFile returns the contents of a file beside the vote of a volume, or nil.
-func (r *resource) loadSightings(volume uint32, of replication.VotePart) []byte {
+func (r *resource) loadSideFile(volume uint32, of replication.VotePart) []byte {
 	if !r.n.keepsVotes() {
 		return nil
 	}
-	r.sightingsMu.Lock()
-	defer r.sightingsMu.Unlock()
-	sightings, err := votes.LoadSightings(sightingsFiles[of].beside(r.voteFile(volume)))
+	r.sideFilesMu.Lock()
+	defer r.sideFilesMu.Unlock()
+	marks, err := votes.LoadHighWater(sideFiles[of].beside(r.voteFile(volume)))
 	dropIfRefused(err)
 	if err != nil {
 		r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Uint32("volume", volume).
 			Msg("what this node had seen of its peers cannot be read. It learns that again when it is connected to them")
 	}
-	return sightings
+	return marks
 }
 
 // markOfDamage makes a warning about a refused file a finding. The daemon replaces that file, so health would not see it.
@@ -117,21 +117,21 @@ func markOfDamage(err error) logbook.Mark {
 }
 
 // storeSideFile is storeVote for a file beside the vote.
-func (r *resource) storeSightings(e *engine.Engine, x replication.StoreVote) {
-	r.sightingsMu.Lock()
-	if r.currentEngine() != e || r.life.Err() != nil {
-		r.sightingsMu.Unlock()
+func (r *resource) storeSideFile(e *engine.Engine, x replication.StoreVote) {
+	r.sideFilesMu.Lock()
+	if r.currentEngine() != e || r.lifetime.Err() != nil {
+		r.sideFilesMu.Unlock()
 		return
 	}
-	err := votes.StoreSightings(r.life, sightingsFiles[x.Of].beside(r.voteFile(uint32(x.Vol))), x.Data)
-	isNews := r.sightingsFail[x.Of] != (err != nil)
-	r.sightingsFail[x.Of] = err != nil
-	r.sightingsMu.Unlock()
-	if isNews && err != nil && r.life.Err() == nil {
-		r.log.Warn().Err(err).Int("volume", x.Vol).Msg(sightingsFiles[x.Of].unstored)
+	err := votes.StoreHighWater(r.lifetime, sideFiles[x.Of].beside(r.voteFile(uint32(x.Vol))), x.Data)
+	isNews := r.sideFileFails[x.Of] != (err != nil)
+	r.sideFileFails[x.Of] = err != nil
+	r.sideFilesMu.Unlock()
+	if isNews && err != nil && r.lifetime.Err() == nil {
+		r.log.Warn().Err(err).Int("volume", x.Vol).Msg(sideFiles[x.Of].unstored)
 	}
 	// An error means that the engine has ended, and nobody waits for the answer.
-	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Of: x.Of, Unstored: err != nil})
+	_, _ = e.Command(r.lifetime, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Of: x.Of, Unstored: err != nil})
 }
 
 // awaitVoteStore waits for a call of storeVote that began before the resource was stopped. The call could

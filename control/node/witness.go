@@ -91,7 +91,7 @@ func (r *resource) describeFor(witness *connection) (*link.Resource, error) {
 }
 
 // updateWitnesses sends the current configuration to each connected witness.
-func (r *resource) tellWitnesses() {
+func (r *resource) updateWitnesses() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.conns {
@@ -130,7 +130,7 @@ func (r *resource) dialWitness(ctx context.Context, peer uint8, d *dialing) (*en
 	}
 	listening := r.dialParams(ctx, peer, d.plan)
 	var last atomic.Value
-	p.Trouble = func(err error) {
+	p.OnError = func(err error) {
 		cause := bind.CauseOf(err)
 		if _, isRefusal := errors.AsType[link.Refusal](err); isRefusal {
 			cause = state.CauseWitnessRefuses
@@ -161,7 +161,7 @@ func (r *resource) dialWitness(ctx context.Context, peer uint8, d *dialing) (*en
 	r.mu.Lock()
 	d.witness = l
 	r.mu.Unlock()
-	r.tellWitnesses() // The resource may have changed meanwhile.
+	r.updateWitnesses() // The resource may have changed meanwhile.
 	return &engine.Streams{Data: l.Data, Control: l.Control, Version: link.Version, Features: wire.FeaturesOfUrbd, Release: l.Release}, nil
 }
 

@@ -76,17 +76,17 @@ var (
 )
 
 // Retention is the policy that selects the backups to keep.
-type Keep = model.Keep
+type Retention = model.Retention
 
 // Options describe one backup.
 type Options struct {
-	Resource string
-	Node     string // The name of this node, which is stored with the backup.
-	Place    Place
+	Resource    string
+	Node        string // The name of this node, which is stored with the backup.
+	Destination Destination
 
-	Keep    *Keep // If not nil, it replaces the destination's retention policy.
-	Force   bool  // Store the backup even if it is older than the newest one, or of another volume.
-	AnyDate bool  // Store the backup even if the newest one has a later date.
+	Retention *Retention // If not nil, it replaces the destination's retention policy.
+	Force     bool       // Store the backup even if it is older than the newest one, or of another volume.
+	AnyDate   bool       // Store the backup even if the newest one has a later date.
 	// Origin names the backup from which "init --from" has created the resource. If that is the destination's newest
 	// backup, the destination accepts the new resource's data.
 	Origin string
@@ -151,15 +151,15 @@ type Result struct {
 }
 
 // maxRestarts limits how often Run starts over after view.ErrRepaired, view.ErrOverwritten or errFirstPassStale.
-const mostMends = 8
+const maxRestarts = 8
 
 // errFirstPassStale means that the second pass cannot build on the first.
-var errOvertaken = errors.New("a volume was added, removed or resized during the backup, or a scrub has found a difference. Repeat the command")
+var errFirstPassStale = errors.New("a volume was added, removed or resized during the backup, or a scrub has found a difference. Repeat the command")
 
 // foundCorruption is corruption that was detected while a backup was stored or verified. The folder has recorded it.
-type metDamage struct{ error }
+type foundCorruption struct{ error }
 
-func (m metDamage) Unwrap() error { return m.error }
+func (m foundCorruption) Unwrap() error { return m.error }
 
 // Run makes one backup. If that turns out to share corrupt blocks of a folder, Run makes a second one, which stores
 // those blocks again.
@@ -167,14 +167,14 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if err := model.CheckSnapshotName(o.Snapshot); o.Snapshot != "" && err != nil {
 		return Result{}, err
 	}
-	for mends, mayHeal := 0, o.Place.Restic == ""; ; mends++ {
+	for restarts, mayHeal := 0, o.Destination.Restic == ""; ; restarts++ {
 		r, err := o.runOnce(ctx)
-		_, isDamaged := errors.AsType[metDamage](err)
-		switch mayRepeat := errors.Is(err, view.ErrMended) || errors.Is(err, view.ErrOverwritten); {
+		_, isDamaged := errors.AsType[foundCorruption](err)
+		switch mayRepeat := errors.Is(err, view.ErrRepaired) || errors.Is(err, view.ErrOverwritten); {
 		case isDamaged && mayHeal && ctx.Err() == nil:
 			mayHeal = false
-		case (mayRepeat || errors.Is(err, errOvertaken)) && mends < mostMends && ctx.Err() == nil:
-		case mayRepeat, errors.Is(err, view.ErrUnreadable), errors.Is(err, view.ErrRotten):
+		case (mayRepeat || errors.Is(err, errFirstPassStale)) && restarts < maxRestarts && ctx.Err() == nil:
+		case mayRepeat, errors.Is(err, view.ErrUnreadable), errors.Is(err, view.ErrCorrupt):
 			return r, fmt.Errorf("%w: %w", ErrNotFit, err)
 		default:
 			return r, err
@@ -193,17 +193,17 @@ func (o Options) runOnce(ctx context.Context) (r Result, err error) {
 	}
 	w, err := o.openWriter(ctx, known)
 	if err != nil {
-		return r, o.Place.explain(err)
+		return r, o.Destination.explain(err)
 	}
 	err = o.run(ctx, w, known, &r)
 	r.Sent = sent(w)
 	switch {
-	case errors.Is(err, model.ErrOlder), errors.Is(err, restic.ErrDoubted):
+	case errors.Is(err, model.ErrOlder), errors.Is(err, restic.ErrDisputed):
 		err = fmt.Errorf("%w: %w", ErrNotFit, err)
 	case errors.Is(err, ErrForeign), errors.Is(err, ErrDamaged):
 		r.Newest, r.Name = time.Time{}, "" // That backup is not one that this resource can rely on.
 	}
-	return r, o.Place.explain(errors.Join(err, w.Close()))
+	return r, o.Destination.explain(errors.Join(err, w.Close()))
 }
 
 func (o *Options) progressOf(step Step) model.Progress {
@@ -231,17 +231,17 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	if err := o.send(ctx, w, status, r); err != nil {
 		return err
 	}
-	state, err := w.Commit(ctx)
+	backup, err := w.Commit(ctx)
 	if err != nil {
 		return err
 	}
-	r.Newest, r.Name, r.IsNew, r.Changed = state.Time, state.Name(), true, state.Changed
+	r.Newest, r.Name, r.IsNew, r.Changed = backup.Time, backup.Name(), true, backup.Changed
 	left, err := w.Prune(ctx, o.progressOf(Pruning))
 	switch {
 	case err != nil:
 		return fmt.Errorf("the backup %s is stored, but could not be verified, or earlier ones could not be removed: %w", r.Name, err)
 	case left.Damage != "":
-		return metDamage{fmt.Errorf("%w: %s: %s. Check the disk of the folder", ErrDamaged, r.Name, left.Damage)}
+		return foundCorruption{fmt.Errorf("%w: %s: %s. Check the disk of the folder", ErrDamaged, r.Name, left.Damage)}
 	}
 	r.Kept, r.Damaged, r.Warning = left.Kept, left.Damaged, left.Warning
 	r.Healed = !left.MayShareCorruption && status.Newest != nil && (status.Newest.Damage != "" || slices.Contains(left.Damaged, status.Newest.Name()))

@@ -37,7 +37,7 @@ func must(t failer, err error) {
 }
 
 // expectQEMUReads has qemu-img check every image of the folder, and compare a backup with what it was made from.
-func expectQEMUReads(t failer, p Place, name string, want map[int]content) {
+func expectQEMUReads(t failer, p Destination, name string, want map[int]content) {
 	t.Helper()
 	layers, _ := filepath.Glob(p.Path + "/layers/*.qcow2")
 	for _, layer := range layers {
@@ -60,21 +60,21 @@ func expectQEMUReads(t failer, p Place, name string, want map[int]content) {
 // Whatever happens to the volumes, each backup that is kept has what they had at its instant, for us and for QEMU.
 //
 //urbd:long [2-5]
-func TestStatesAreWhatTheVolumesWere(t *testing.T) {
+func TestBackupsAreWhatTheVolumesWere(t *testing.T) {
 	for seed := range 6 {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rapid.Custom(func(r *rapid.T) bool {
-				lifeOfAFolder(t, r, Place{Host: []string{"", farHost}[seed%2], Path: t.TempDir() + "/r0"})
+				lifeOfAFolder(t, r, Destination{Host: []string{"", farHost}[seed%2], Path: t.TempDir() + "/r0"})
 				return true
 			}).Example(seed)
 		})
 	}
 }
 
-func lifeOfAFolder(t *testing.T, r *rapid.T, p Place) {
+func lifeOfAFolder(t *testing.T, r *rapid.T, p Destination) {
 	sizes := rapid.SampledFrom([]int64{block.Size, mib, 3*mib + block.Size, 40 * mib, 2*gib + mib})
 	n := newNode(2*gib+mib, 3*mib+512)
-	made, rule := map[string]map[int]content{}, Keep{Last: 2, Hourly: 3}
+	made, retention := map[string]map[int]content{}, Retention{Last: 2, Hourly: 3}
 	n.meanwhile = func() {
 		for range rapid.IntRange(2, 8).Draw(r, "changes") {
 			volume := rapid.SampledFrom(slices.Sorted(maps.Keys(n.volumes))).Draw(r, "volume")
@@ -100,27 +100,27 @@ func lifeOfAFolder(t *testing.T, r *rapid.T, p Place) {
 		case 5, 6:
 			n.now = n.now.Add(time.Hour)
 		}
-		made[n.backUp(t, p, keep(rule)).Name] = n.snapshot()
+		made[n.backUp(t, p, keep(retention)).Name] = n.snapshot()
 		listing, err := p.List(t.Context(), nil)
 		must(t, err)
-		for _, s := range listing.States {
-			expectState(t, p, s.Name(), made[s.Name()])
+		for _, s := range listing.Backups {
+			expectBackup(t, p, s.Name(), made[s.Name()])
 		}
 	}
 	listing, err := p.List(t.Context(), nil)
 	must(t, err)
 	volumes := 0
-	for _, s := range listing.States {
+	for _, s := range listing.Backups {
 		expectQEMUReads(t, p, s.Name(), made[s.Name()])
 		volumes += len(s.Volumes)
 	}
-	if files, _ := filepath.Glob(p.Path + "/layers/*"); len(listing.States) > 4 || len(files) != 2*volumes {
-		t.Errorf("%d states with %d volumes have these files: %v", len(listing.States), volumes, files)
+	if files, _ := filepath.Glob(p.Path + "/layers/*"); len(listing.Backups) > 4 || len(files) != 2*volumes {
+		t.Errorf("%d states with %d volumes have these files: %v", len(listing.Backups), volumes, files)
 	}
 }
 
 func TestOnlyDifferencesAreSent(t *testing.T) {
-	n, p := newNode(64*mib), Place{Host: farHost, Path: t.TempDir()}
+	n, p := newNode(64*mib), Destination{Host: farHost, Path: t.TempDir()}
 	n.write(0, 0, 2048)
 	n.zero(0, 4096, 256)
 	if r := n.backUp(t, p); r.Read != 9*mib || r.Changed != 8*mib || !r.HasReadAll {
@@ -139,11 +139,11 @@ func TestOnlyDifferencesAreSent(t *testing.T) {
 			t.Errorf("10 blocks have changed, which is known: %v; %+v", isKnown, r)
 		}
 	}
-	expectState(t, p, "", n.snapshot())
+	expectBackup(t, p, "", n.snapshot())
 }
 
 func TestFirstCopyGoesOnWhereItStopped(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
 		n := newNode(12*mib, 12*mib)
 		n.write(0, 0, 256)
 		n.write(1, 5, 3000)
@@ -151,8 +151,8 @@ func TestFirstCopyGoesOnWhereItStopped(t *testing.T) {
 			if _, err := n.try(p); !errors.Is(err, view.ErrBroken) {
 				t.Fatalf("a view that fails gives %v", err)
 			}
-			if l, err := p.List(t.Context(), nil); err != nil || len(l.States) > 0 {
-				t.Fatalf("half a copy is listed as %v (%v)", l.States, err)
+			if l, err := p.List(t.Context(), nil); err != nil || len(l.Backups) > 0 {
+				t.Fatalf("half a copy is listed as %v (%v)", l.Backups, err)
 			}
 			n.write(1, 100, 2)
 			n.discard(0, 7, 1)
@@ -162,16 +162,16 @@ func TestFirstCopyGoesOnWhereItStopped(t *testing.T) {
 		if r.Changed > 4*mib {
 			t.Errorf("the rest has less than 4 MiB, and %d bytes were stored", r.Changed)
 		}
-		expectState(t, p, "", n.snapshot())
+		expectBackup(t, p, "", n.snapshot())
 		expectQEMUReads(t, p, r.Name, n.snapshot())
 	})
 }
 
 func TestRefusals(t *testing.T) {
 	force := func(o *Options) { o.Force = true }
-	nearAndFar(t, func(t *testing.T, p Place) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
 		n := newNode(mib)
-		n.lineage = view.Lineage{Current: 10, Ancestors: []uint64{8}}
+		n.generations = view.Generations{Current: 10, Ancestors: []uint64{8}}
 		n.write(0, 0, 9)
 		first, stored := n.backUp(t, p), n.snapshot()
 		for name, c := range map[string]struct {
@@ -180,22 +180,22 @@ func TestRefusals(t *testing.T) {
 		}{
 			"no quorum":          {func(n *node, o *Options) { n.hasQuorum, o.Force = false, true }, ErrNotFit},
 			"no view":            {func(_ *node, o *Options) { o.OpenView = func(view.Options) (view.Source, error) { return nil, io.EOF } }, ErrNotFit},
-			"earlier generation": {func(n *node, _ *Options) { n.lineage = view.Lineage{Current: 8} }, ErrNotFit},
+			"earlier generation": {func(n *node, _ *Options) { n.generations = view.Generations{Current: 8} }, ErrNotFit},
 			"earlier time":       {func(n *node, _ *Options) { n.now = first.Newest.Add(-time.Second) }, ErrNotFit},
-			"split brain":        {func(n *node, _ *Options) { n.lineage = view.Lineage{Current: 12, Ancestors: []uint64{8}} }, ErrForeign},
-			"another volume":     {func(n *node, _ *Options) { n.lineage = view.Lineage{Current: 99} }, ErrForeign},
+			"split brain":        {func(n *node, _ *Options) { n.generations = view.Generations{Current: 12, Ancestors: []uint64{8}} }, ErrForeign},
+			"another volume":     {func(n *node, _ *Options) { n.generations = view.Generations{Current: 99} }, ErrForeign},
 			"another resource":   {func(_ *node, o *Options) { o.Resource = "r1" }, ErrForeign},
 			"other volumes":      {func(n *node, _ *Options) { n.volumes = map[int]*content{5: {size: mib}} }, ErrForeign},
 		} {
 			other := newNode(mib)
-			other.lineage, other.now = n.lineage, n.now
+			other.generations, other.now = n.generations, n.now
 			if r, err := other.try(p, func(o *Options) { c.change(other, o) }); !errors.Is(err, c.want) || r.IsNew {
 				t.Errorf("%s: %+v, %v; want %v", name, r, err, c.want)
 			}
 		}
-		expectState(t, p, "", stored)
+		expectBackup(t, p, "", stored)
 
-		w, err := (&Options{Place: p}).openWriter(t.Context(), "")
+		w, err := (&Options{Destination: p}).openWriter(t.Context(), "")
 		must(t, err)
 		if _, err := n.try(p, func(o *Options) { o.OpenView = nil }); !errors.Is(err, ErrBusy) {
 			t.Errorf("a second sender gets %v", err)
@@ -203,11 +203,11 @@ func TestRefusals(t *testing.T) {
 		must(t, w.Close())
 
 		other := newNode(2 * mib)
-		other.lineage.Current = 99
+		other.generations.Current = 99
 		other.write(0, 5, 9)
 		other.backUp(t, p, force)
-		expectState(t, p, "", other.snapshot())
-		expectState(t, p, first.Name, stored)
+		expectBackup(t, p, "", other.snapshot())
+		expectBackup(t, p, first.Name, stored)
 
 		p.Path = filepath.Dir(p.Path)
 		if _, err := n.try(p, force); err == nil || !strings.Contains(err.Error(), "new or empty") {
@@ -218,8 +218,8 @@ func TestRefusals(t *testing.T) {
 
 func TestChangedFolderIsRefused(t *testing.T) {
 	// flip changes a byte a distance behind the last place where a file has some others.
-	flip := func(file string, behind []byte, distance int) func(Place, string) {
-		return func(p Place, _ string) {
+	flip := func(file string, behind []byte, distance int) func(Destination, string) {
+		return func(p Destination, _ string) {
 			b, err := os.ReadFile(p.Path + file)
 			must(t, err)
 			b[bytes.LastIndex(b, behind)+distance] ^= 2
@@ -227,17 +227,17 @@ func TestChangedFolderIsRefused(t *testing.T) {
 		}
 	}
 	write := func(image string) { run(t, "qemu-io", "-c", "write 0 512", image) }
-	for name, change := range map[string]func(p Place, state string){
+	for name, change := range map[string]func(p Destination, backup string){
 		"a block of the base": flip("/layers/1-0.qcow2", content{mib, map[int64]uint64{0: 3}}.block(0), 9),
 		"a table":             flip("/layers/2-0.qcow2", []byte{0, 0, 0, 0, 0, 0, 0, 0x02}, 7),
 		"a header":            flip("/layers/2-0.qcow2", []byte("1-0.qcow2"), 0),
 		"the catalog":         flip("/catalog.json", []byte(`"layer":"2-0"`), 9),
-		"QEMU on the state":   func(p Place, state string) { write(p.Path + "/" + state + "/volume0.qcow2") },
-		"QEMU on a layer":     func(p Place, _ string) { write(p.Path + "/layers/2-0.qcow2") },
-		"lost hashes":         func(p Place, _ string) { must(t, os.Truncate(p.Path+"/layers/1-0.hashes", 0)) },
-		"a lost layer":        func(p Place, _ string) { must(t, os.Remove(p.Path+"/layers/1-0.qcow2")) },
+		"QEMU on the state":   func(p Destination, backup string) { write(p.Path + "/" + backup + "/volume0.qcow2") },
+		"QEMU on a layer":     func(p Destination, _ string) { write(p.Path + "/layers/2-0.qcow2") },
+		"lost hashes":         func(p Destination, _ string) { must(t, os.Truncate(p.Path+"/layers/1-0.hashes", 0)) },
+		"a lost layer":        func(p Destination, _ string) { must(t, os.Remove(p.Path+"/layers/1-0.qcow2")) },
 	} {
-		n, p := newNode(mib), Place{Host: farHost, Path: t.TempDir()}
+		n, p := newNode(mib), Destination{Host: farHost, Path: t.TempDir()}
 		n.write(0, 0, 9)
 		n.backUp(t, p)
 		n.write(0, 1, 1)
@@ -256,15 +256,15 @@ func TestChangedFolderIsRefused(t *testing.T) {
 	}
 }
 
-func TestStateThatWasWrittenToCanBeMadeAgain(t *testing.T) {
-	n, p := newNode(mib), Place{Path: t.TempDir()}
+func TestBackupThatWasWrittenToCanBeMadeAgain(t *testing.T) {
+	n, p := newNode(mib), Destination{Path: t.TempDir()}
 	n.write(0, 0, 9)
 	name, stored := n.backUp(t, p).Name, n.snapshot()
 	run(t, "qemu-io", "-c", "write 0 512", p.Path+"/"+name+"/volume0.qcow2")
 	must(t, os.RemoveAll(p.Path+"/"+name))
 	n.write(0, 1, 1)
 	n.backUp(t, p)
-	expectState(t, p, name, stored)
+	expectBackup(t, p, name, stored)
 
 	must(t, os.RemoveAll(p.Path+"/"+name)) // It is no longer the newest backup, and so is gone for good.
 	n.hasQuorum = false
@@ -281,9 +281,9 @@ func TestStateThatWasWrittenToCanBeMadeAgain(t *testing.T) {
 }
 
 func TestCopiedFolderIsReadOnce(t *testing.T) {
-	n, p, copied := newNode(mib), Place{Path: t.TempDir()}, Place{Path: t.TempDir() + "/copy"}
+	n, p, copied := newNode(mib), Destination{Path: t.TempDir()}, Destination{Path: t.TempDir() + "/copy"}
 	n.write(0, 0, 9)
-	n.backUp(t, p, keep(Keep{Last: 1}))
+	n.backUp(t, p, keep(Retention{Last: 1}))
 	run(t, "cp", "-a", p.Path, copied.Path)
 	for _, want := range []bool{true, false, false} {
 		n.write(0, 3, 1)
@@ -293,18 +293,18 @@ func TestCopiedFolderIsReadOnce(t *testing.T) {
 			t.Errorf("the folder was read: %v, want %v; %+v", wasRead, want, r)
 		}
 	}
-	expectState(t, copied, "", n.snapshot())
+	expectBackup(t, copied, "", n.snapshot())
 }
 
 // A restore may take longer than the folder keeps its backup. So may a program that has the backup open with QEMU's locks.
-func TestStateInUseStays(t *testing.T) {
-	n, p := newNode(8*mib), Place{Path: t.TempDir()}
+func TestBackupInUseStays(t *testing.T) {
+	n, p := newNode(8*mib), Destination{Path: t.TempDir()}
 	round := func() Result {
 		n.write(0, 1000, 600)
 		return n.backUp(t, p)
 	}
 	n.write(0, 0, 2048)
-	n.backUp(t, p, keep(Keep{Last: 3}))
+	n.backUp(t, p, keep(Retention{Last: 3}))
 	round()
 	name, stored := round().Name, n.snapshot()
 	r, err := p.Open(t.Context(), name, nil)
@@ -322,7 +322,7 @@ func TestStateInUseStays(t *testing.T) {
 	if kept := round().Kept; kept != 4 {
 		t.Errorf("%d states are kept beside QEMU", kept)
 	}
-	expectState(t, p, name, stored)
+	expectBackup(t, p, name, stored)
 	must(t, errors.Join(in.Close(), qemu.Wait()))
 	if kept := round().Kept; kept != 3 {
 		t.Errorf("%d states are kept at the end", kept)
@@ -331,7 +331,7 @@ func TestStateInUseStays(t *testing.T) {
 
 // Nothing waits for a round trip for each batch. The wire here holds all data until the sender has paused.
 func TestFewRoundTrips(t *testing.T) {
-	n, p := newNode(64*mib), Place{Host: farHost, Path: t.TempDir()}
+	n, p := newNode(64*mib), Destination{Host: farHost, Path: t.TempDir()}
 	n.write(0, 0, 1)
 	n.zero(0, 1, 64*256-1)
 	n.backUp(t, p)
@@ -361,7 +361,7 @@ func TestFewRoundTrips(t *testing.T) {
 }
 
 func TestLargeVolumeTakesLittleMemory(t *testing.T) {
-	n, p := newNode(15<<40), Place{Host: farHost, Path: t.TempDir()}
+	n, p := newNode(15<<40), Destination{Host: farHost, Path: t.TempDir()}
 	var peak uint64
 	calls := 0
 	measure := func(o *Options) {
@@ -380,18 +380,18 @@ func TestLargeVolumeTakesLittleMemory(t *testing.T) {
 		for i := range int64(20) {
 			n.write(0, i*(size/block.Size/20)+int64(round), 256)
 		}
-		r = n.backUp(t, p, keep(Keep{Last: 1}), measure)
+		r = n.backUp(t, p, keep(Retention{Last: 1}), measure)
 	}
 	if t.Logf("both sides together have had %d MiB", peak/mib); peak == 0 || peak > 40*mib {
 		t.Error("that is too much")
 	}
-	expectState(t, p, "", n.snapshot())
+	expectBackup(t, p, "", n.snapshot())
 	run(t, "qemu-img", "check", p.Path+"/layers/3-0.qcow2")
 	run(t, "qemu-io", "-r", "-c", "read -P 0 19990G 1M", p.Path+"/"+r.Name+"/volume0.qcow2")
 }
 
-func TestParsePlace(t *testing.T) {
-	for text, want := range map[string]Place{
+func TestParseDestination(t *testing.T) {
+	for text, want := range map[string]Destination{
 		"/srv/a:b":                       {Path: "/srv/a:b"},
 		"./a:b":                          {Path: "./a:b"},
 		"vault:a b; $(c):d":              {Host: "vault", Path: "a b; $(c):d"},
@@ -411,8 +411,8 @@ func TestParsePlace(t *testing.T) {
 		strings.Repeat("é", 255) + ":/a": {Host: strings.Repeat("é", 255), Path: "/a"},
 		strings.Repeat("a", 256) + ":/a": {},
 	} {
-		got, err := ParsePlace(text)
-		if got != want || (err != nil) != (want == Place{}) || err == nil && got.String() != text {
+		got, err := ParseDestination(text)
+		if got != want || (err != nil) != (want == Destination{}) || err == nil && got.String() != text {
 			t.Errorf("%.40q is read as %+v (%v), want %+v", text, got, err, want)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // A Destination is where the backups of a resource are stored: a folder, or a restic repository.
-type Place struct {
+type Destination struct {
 	Host string // It is as ssh takes it, with or without a user. It is empty for this machine.
 	Path string
 
@@ -31,10 +31,10 @@ type Place struct {
 }
 
 // IsLocalFolder reports whether the destination is a folder without a host.
-func (p Place) IsLocalFolder() bool { return p.Host == "" && p.Restic == "" }
+func (p Destination) IsLocalFolder() bool { return p.Host == "" && p.Restic == "" }
 
 // Kind returns what messages call the destination.
-func (p Place) Kind() string {
+func (p Destination) Kind() string {
 	if p.Restic != "" {
 		return "repository"
 	}
@@ -42,7 +42,7 @@ func (p Place) Kind() string {
 }
 
 // isRemote reports whether the folder is reached through ssh.
-func (p Place) isFar() bool { return p.Host != "" && !p.isHere }
+func (p Destination) isRemote() bool { return p.Host != "" && !p.isHere }
 
 var (
 	bracketed = pattern.Lazy(`(?s)^([^/:@\[]+@)?\[([^/\]]*)\]:(.*)$`)
@@ -52,31 +52,31 @@ var (
 // maxHostName is not a part of the pattern hostName. A counted repetition of all letters takes 10 MB to compile.
 const maxHostName = 255
 
-// ParsePlace reads [HOST:]FOLDER or restic:REPOSITORY. As for scp, a colon behind a slash is a part of the path, and an IPv6
+// ParseDestination reads [HOST:]FOLDER or restic:REPOSITORY. As for scp, a colon behind a slash is a part of the path, and an IPv6
 // address has brackets. So has a host that is called restic.
-func ParsePlace(text string) (Place, error) {
+func ParseDestination(text string) (Destination, error) {
 	if location, isRestic := strings.CutPrefix(text, farcopy.ResticPrefix); isRestic {
 		return parseRestic(location)
 	}
-	p := Place{Path: text}
-	host, path, isFar := strings.Cut(text, ":")
+	p := Destination{Path: text}
+	host, path, isRemote := strings.Cut(text, ":")
 	if m := bracketed().FindStringSubmatch(text); m != nil {
 		host, path = m[1]+m[2], m[3]
 	}
-	if isFar && !strings.Contains(host, "/") {
-		if p = (Place{Host: host, Path: path}); !hostName().MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
-			return Place{}, fmt.Errorf("%.64q is no name of a host. Write ./ before a folder on this machine whose name has a colon", host)
+	if isRemote && !strings.Contains(host, "/") {
+		if p = (Destination{Host: host, Path: path}); !hostName().MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
+			return Destination{}, fmt.Errorf("%.64q is no name of a host. Write ./ before a folder on this machine whose name has a colon", host)
 		}
 		p.Path = strings.TrimPrefix(p.Path, "~/") // A relative path begins in the home folder anyway.
 	}
 	if p.Path == "" || len(p.Path) > link.MaxPath {
-		return Place{}, fmt.Errorf("the name of the folder has %d bytes. Give one with 1 to %d", len(p.Path), link.MaxPath)
+		return Destination{}, fmt.Errorf("the name of the folder has %d bytes. Give one with 1 to %d", len(p.Path), link.MaxPath)
 	}
 	return p, nil
 }
 
-// String returns what ParsePlace reads.
-func (p Place) String() string {
+// String returns what ParseDestination reads.
+func (p Destination) String() string {
 	user := p.Host[:strings.LastIndexByte(p.Host, '@')+1]
 	switch {
 	case p.Restic != "":
@@ -90,7 +90,7 @@ func (p Place) String() string {
 }
 
 // explain prefixes an error with the destination.
-func (p Place) explain(err error) error {
+func (p Destination) explain(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -99,7 +99,7 @@ func (p Place) explain(err error) error {
 
 // A Reader reads one backup.
 type Reader interface {
-	stateReader
+	backupReader
 
 	// Differences calls found for runs that cover all blocks in which a volume of the backup differs from present. If
 	// base is not empty, present is known to have the data of the backup with that name, which saves most reads.
@@ -109,8 +109,8 @@ type Reader interface {
 }
 
 // backupReader has the methods that the readers of both engines have.
-type stateReader interface {
-	State() model.State
+type backupReader interface {
+	Backup() model.Backup
 	Attachments() (map[string][]byte, error)
 	Check(context.Context, model.Progress) error
 	Read(ctx context.Context, volume int, take func(*block.Batch) error) error
@@ -131,7 +131,7 @@ type localWriter struct {
 func (w localWriter) Close() error { return errors.Join(w.Writer.Close(), w.dir.Close()) }
 
 // connect returns a client that has made its first call.
-func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.Client) error) (*link.Client, error) {
+func (p Destination) connect(ctx context.Context, stderr io.Writer, first func(*link.Client) error) (*link.Client, error) {
 	c, err := dial(ctx, p.Host, stderr)
 	if err != nil {
 		return nil, err
@@ -144,17 +144,17 @@ func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.C
 }
 
 // Open opens the backup that has a name or a number, or with "" the newest one. ssh writes its messages to stderr.
-func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader, error) {
+func (p Destination) Open(ctx context.Context, backup string, stderr io.Writer) (Reader, error) {
 	if p.Restic != "" {
 		repository, err := p.repository(stderr, nil)
 		if err != nil {
 			return nil, err
 		}
-		r, err := repository.NewReader(ctx, state)
+		r, err := repository.NewReader(ctx, backup)
 		return r, p.explain(err)
 	}
-	if p.isFar() {
-		c, err := p.connect(ctx, stderr, func(c *link.Client) error { return c.NewReader(p.Path, state) })
+	if p.isRemote() {
+		c, err := p.connect(ctx, stderr, func(c *link.Client) error { return c.NewReader(p.Path, backup) })
 		return comparingReader{c}, p.explain(err)
 	}
 	w := &watchdog{}
@@ -163,7 +163,7 @@ func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader
 		if err != nil {
 			return nil, err
 		}
-		r, err := folder.NewReader(dir, state)
+		r, err := folder.NewReader(dir, backup)
 		if err != nil {
 			dir.Close()
 			return nil, err
@@ -174,7 +174,7 @@ func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader
 }
 
 // Do carries out an operation on the destination. progress may be nil.
-func (p Place) Do(ctx context.Context, o model.Order, progress model.Progress, stderr io.Writer) (out model.Outcome, err error) {
+func (p Destination) Do(ctx context.Context, o model.Operation, progress model.Progress, stderr io.Writer) (out model.Outcome, err error) {
 	if progress == nil {
 		progress = func(_, _ int64) {}
 	}
@@ -193,11 +193,11 @@ func (p Place) Do(ctx context.Context, o model.Order, progress model.Progress, s
 	}
 	// A unit has its own timeout for Watch, and starts no other poll meanwhile. Maintain and Repair report progress,
 	// and may flush for a long time.
-	isWatched := o.Task != model.Watch && o.Task != model.Tend && o.Task != model.Repair
+	isWatched := o.Task != model.Watch && o.Task != model.Maintain && o.Task != model.Repair
 	if o.Task == model.Watch {
-		o.Task = model.Look
+		o.Task = model.List
 	}
-	if !p.isFar() {
+	if !p.isRemote() {
 		do := func(*watchedCall) (model.Outcome, error) { return folder.Do(ctx, "", p.Path, o, progress) }
 		if isWatched {
 			out, err = watched(&watchdog{}, do)
@@ -217,41 +217,41 @@ func (p Place) Do(ctx context.Context, o model.Order, progress model.Progress, s
 }
 
 // List returns the destination's backups. It does not wait for a sender.
-func (p Place) List(ctx context.Context, stderr io.Writer) (model.Listing, error) {
-	out, err := p.Do(ctx, model.Order{Task: model.Look}, nil, stderr)
+func (p Destination) List(ctx context.Context, stderr io.Writer) (model.Listing, error) {
+	out, err := p.Do(ctx, model.Operation{Task: model.List}, nil, stderr)
 	return out.Listing, err
 }
 
 // Create makes the folder if it is missing, and returns its ID.
-func (p Place) Create(ctx context.Context, stderr io.Writer) (id string, _ error) {
-	out, err := p.Do(ctx, model.Order{Task: model.Create}, nil, stderr)
+func (p Destination) Create(ctx context.Context, stderr io.Writer) (id string, _ error) {
+	out, err := p.Do(ctx, model.Operation{Task: model.Create}, nil, stderr)
 	return out.ID, err
 }
 
 // Pin keeps a backup, which is selected as for Open, until holder unpins it. It works while a sender is running.
-func (p Place) Hold(ctx context.Context, state, holder string, stderr io.Writer) (model.State, error) {
-	out, err := p.Do(ctx, model.Order{Task: model.Hold, State: state, Holder: holder}, nil, stderr)
-	return out.State, err
+func (p Destination) Pin(ctx context.Context, backup, holder string, stderr io.Writer) (model.Backup, error) {
+	out, err := p.Do(ctx, model.Operation{Task: model.AddPin, Backup: backup, Holder: holder}, nil, stderr)
+	return out.Backup, err
 }
 
 // Unpin removes the pin of holder, if there is one. With "" it removes all pins of the backup.
-func (p Place) Release(ctx context.Context, state, holder string, stderr io.Writer) error {
-	_, err := p.Do(ctx, model.Order{Task: model.Release, State: state, Holder: holder}, nil, stderr)
+func (p Destination) Unpin(ctx context.Context, backup, holder string, stderr io.Writer) error {
+	_, err := p.Do(ctx, model.Operation{Task: model.RemovePin, Backup: backup, Holder: holder}, nil, stderr)
 	return err
 }
 
 // MarkSuspect records a failed check. No backup counts as verified then, until the next backup to a folder has read
 // them all, or a repository has been repaired.
-func (p Place) Suspect(ctx context.Context, state string, stderr io.Writer) error {
-	_, err := p.Do(ctx, model.Order{Task: model.Suspect, State: state}, nil, stderr)
+func (p Destination) MarkSuspect(ctx context.Context, backup string, stderr io.Writer) error {
+	_, err := p.Do(ctx, model.Operation{Task: model.MarkSuspect, Backup: backup}, nil, stderr)
 	return err
 }
 
 // Maintenance has the arguments of Maintain.
-type Care = model.Care
+type Maintenance = model.Maintenance
 
 // Maintain verifies and prunes the backups, without adding one.
-func (p Place) Tend(ctx context.Context, care Care, stderr io.Writer) (model.Listing, error) {
-	out, err := p.Do(ctx, model.Order{Task: model.Tend, Care: care}, nil, stderr)
+func (p Destination) Maintain(ctx context.Context, care Maintenance, stderr io.Writer) (model.Listing, error) {
+	out, err := p.Do(ctx, model.Operation{Task: model.Maintain, Maintenance: care}, nil, stderr)
 	return out.Listing, err
 }

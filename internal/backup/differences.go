@@ -14,7 +14,7 @@ import (
 
 // folderReader is a folder.Reader here or on another machine.
 type folderReader interface {
-	stateReader
+	backupReader
 	HashesOf(ctx context.Context, volume int, runs []block.Run, digest block.Hash) ([]block.Hash, error)
 	DifferencesTo(ctx context.Context, volume int, base string, found func(block.Run) error) error
 }
@@ -31,8 +31,8 @@ func (r comparingReader) Differences(ctx context.Context, volume int, present io
 	}
 	// A hole of this many blocks counts as different. Zeroing it is quicker than reading it, and sends no data.
 	const longHole = 64 << 20 / block.Size
-	state := r.State()
-	size := state.Volume(volume).Size
+	backup := r.Backup()
+	size := backup.Volume(volume).Size
 	for next, end := int64(0), block.Count(size); next < end; {
 		part := block.Run{First: next, Count: min(longHole, end-next)}
 		extent, err := r.Extent(ctx, volume, part)

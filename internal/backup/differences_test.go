@@ -17,13 +17,13 @@ import (
 
 func named(name string) func(*Options) { return func(o *Options) { o.Snapshot = name } }
 
-func TestSnapshotOutlastsTheRule(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
+func TestSnapshotOutlastsTheRetention(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
 		n := newNode(4 * mib)
 		n.write(0, 0, 300)
 		want := n.snapshot()
 		n.meanwhile = func() { t.Error("a snapshot has given up its instant") }
-		n.backUp(t, p, named("first"), keep(Keep{Last: 1}))
+		n.backUp(t, p, named("first"), keep(Retention{Last: 1}))
 		n.meanwhile = nil
 		for range 3 {
 			n.write(0, 100, 300)
@@ -37,7 +37,7 @@ func TestSnapshotOutlastsTheRule(t *testing.T) {
 		if r := n.backUp(t, p); r.Kept != 2 {
 			t.Errorf("%d states are left", r.Kept)
 		}
-		expectState(t, p, "first", want)
+		expectBackup(t, p, "first", want)
 	})
 }
 
@@ -51,16 +51,16 @@ func (v presentVolume) ReadAt(p []byte, offset int64) (int, error) {
 	for at := 0; at < len(p); at += block.Size {
 		number := (offset + int64(at)) / block.Size
 		if number == v.unreadable {
-			return at, view.ErrRotten
+			return at, view.ErrCorrupt
 		}
 		copy(p[at:], v.block(number))
 	}
 	return len(p), nil
 }
 
-func differencesOf(t *testing.T, p Place, state, base string, present presentVolume) (blocks []int64, err error) {
+func differencesOf(t *testing.T, p Destination, backup, base string, present presentVolume) (blocks []int64, err error) {
 	t.Helper()
-	r, err := p.Open(t.Context(), state, nil)
+	r, err := p.Open(t.Context(), backup, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,8 +76,8 @@ func differencesOf(t *testing.T, p Place, state, base string, present presentVol
 
 // Both ways find just the blocks that differ, between any two backups, while layers are merged and the volume grows.
 func TestDifferencesAreExact(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
-		n, dice, states := newNode(3*mib+512), rand.New(rand.NewPCG(1, 2)), map[string]content{}
+	nearAndFar(t, func(t *testing.T, p Destination) {
+		n, dice, backups := newNode(3*mib+512), rand.New(rand.NewPCG(1, 2)), map[string]content{}
 		for round := range 12 {
 			for _, change := range []func(int, int64, int64){n.write, n.zero, n.discard, n.write} {
 				change(0, dice.Int64N(800), dice.Int64N(80))
@@ -90,27 +90,27 @@ func TestDifferencesAreExact(t *testing.T) {
 				n.write(0, 768, 300)
 			}
 			if name := fmt.Sprint("s", round); round%3 == 0 {
-				n.backUp(t, p, named(name), keep(Keep{Last: 1}))
-				states[name] = n.snapshot()[0]
+				n.backUp(t, p, named(name), keep(Retention{Last: 1}))
+				backups[name] = n.snapshot()[0]
 			} else {
 				n.backUp(t, p)
 			}
 		}
-		for _, name := range slices.Sorted(maps.Keys(states)) {
-			for base, present := range states {
-				state := states[name]
-				if present.size < state.size {
+		for _, name := range slices.Sorted(maps.Keys(backups)) {
+			for base, present := range backups {
+				backup := backups[name]
+				if present.size < backup.size {
 					continue
 				}
 				for _, way := range []string{base, ""} {
 					var want []int64
 					if way == "" { // Nothing is read behind the backup's end.
-						present.size = state.size
+						present.size = backup.size
 					} else {
-						present = states[base]
+						present = backups[base]
 					}
-					for number := range block.Count(state.size) {
-						if !bytes.Equal(state.block(number), present.block(number)) {
+					for number := range block.Count(backup.size) {
+						if !bytes.Equal(backup.block(number), present.block(number)) {
 							want = append(want, number)
 						}
 					}
@@ -120,7 +120,7 @@ func TestDifferencesAreExact(t *testing.T) {
 				}
 			}
 		}
-		if got, err := differencesOf(t, p, "s0", "", presentVolume{states["s0"], 300}); err != nil || !slices.Contains(got, 300) || len(got) > block.PerBatch {
+		if got, err := differencesOf(t, p, "s0", "", presentVolume{backups["s0"], 300}); err != nil || !slices.Contains(got, 300) || len(got) > block.PerBatch {
 			t.Errorf("an unreadable block gives %v, %v", got, err)
 		}
 	})
@@ -128,7 +128,7 @@ func TestDifferencesAreExact(t *testing.T) {
 
 // A layer that has lost its tables must not pass for one without changes.
 func TestDifferencesNoticeALostTable(t *testing.T) {
-	n, p := newNode(mib), Place{Path: t.TempDir()}
+	n, p := newNode(mib), Destination{Path: t.TempDir()}
 	n.write(0, 0, 50)
 	n.backUp(t, p)
 	n.write(0, 10, 5)

@@ -8,8 +8,8 @@ import (
 )
 
 // Without its holes, a program that copies a stored backup would read all of a thin volume.
-func TestStateTellsItsHoles(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
+func TestBackupTellsItsHoles(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
 		const blocks = 1 << 28
 		n := newNode(blocks * block.Size)
 		n.write(0, 1000, 10)

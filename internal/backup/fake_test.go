@@ -44,20 +44,20 @@ func (c content) block(number int64) []byte {
 
 // A node stands for a daemon with one resource. It knows the changes since its last view.
 type node struct {
-	volumes   map[int]*content
-	changed   map[int]map[int64]bool
-	lineage   view.Lineage
-	now       time.Time
-	views     int
-	seed      uint64
-	hasQuorum bool
-	breakAt   int64 // If it is not 0, reads from this offset on fail.
+	volumes     map[int]*content
+	changed     map[int]map[int64]bool
+	generations view.Generations
+	now         time.Time
+	views       int
+	seed        uint64
+	hasQuorum   bool
+	breakAt     int64 // If it is not 0, reads from this offset on fail.
 
 	meanwhile func() // If it is not nil, it changes the node when a view is thawed, and again when that view is closed.
 }
 
 func newNode(sizes ...int64) *node {
-	n := &node{volumes: map[int]*content{}, changed: map[int]map[int64]bool{}, lineage: view.Lineage{Current: 10},
+	n := &node{volumes: map[int]*content{}, changed: map[int]map[int64]bool{}, generations: view.Generations{Current: 10},
 		now: time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC), hasQuorum: true}
 	for i, size := range sizes {
 		n.volumes[i] = &content{size, map[int64]uint64{}}
@@ -168,10 +168,10 @@ type fakeVolume struct {
 	released atomic.Int64
 }
 
-func (v *fakeVolume) Number() int           { return v.number }
-func (v *fakeVolume) Size() int64           { return v.size }
-func (v *fakeVolume) Lineage() view.Lineage { return v.n.lineage }
-func (v *fakeVolume) Release(offset int64)  { v.released.Store(offset) }
+func (v *fakeVolume) Number() int                   { return v.number }
+func (v *fakeVolume) Size() int64                   { return v.size }
+func (v *fakeVolume) Generations() view.Generations { return v.n.generations }
+func (v *fakeVolume) Release(offset int64)          { v.released.Store(offset) }
 
 func (v *fakeVolume) ReadAt(p []byte, offset int64) (int, error) {
 	if v.n.breakAt != 0 && offset >= v.n.breakAt {
@@ -242,18 +242,18 @@ func init() {
 		}()
 		go func() {
 			defer close(ended)
-			link.Serve(serverIn, serverOut, "", link.Patience)
+			link.Serve(serverIn, serverOut, "", link.Timeout)
 			serverIn.Close()
 			serverOut.Close()
 		}()
-		return link.NewClient(ctx, clientIn, clientOut, link.Patience, func(bool) error { <-ended; return nil }), nil
+		return link.NewClient(ctx, clientIn, clientOut, link.Timeout, func(bool) error { <-ended; return nil }), nil
 	}
 }
 
 // nearAndFar runs a test with a new folder on this machine, and with one behind a link.
-func nearAndFar(t *testing.T, test func(*testing.T, Place)) {
-	t.Run("near", func(t *testing.T) { test(t, Place{Path: t.TempDir() + "/r0"}) })
-	t.Run("far", func(t *testing.T) { test(t, Place{Host: farHost, Path: t.TempDir() + "/r0"}) })
+func nearAndFar(t *testing.T, test func(*testing.T, Destination)) {
+	t.Run("near", func(t *testing.T) { test(t, Destination{Path: t.TempDir() + "/r0"}) })
+	t.Run("far", func(t *testing.T) { test(t, Destination{Host: farHost, Path: t.TempDir() + "/r0"}) })
 }
 
 // failer is what testing.T and rapid.T have in common.
@@ -263,16 +263,16 @@ type failer interface {
 }
 
 // try makes a backup a minute after the last one.
-func (n *node) try(p Place, changes ...func(*Options)) (Result, error) {
+func (n *node) try(p Destination, changes ...func(*Options)) (Result, error) {
 	n.now = n.now.Add(time.Minute)
-	o := Options{Resource: "r0", Node: "alpha", Place: p, OpenView: n.open}
+	o := Options{Resource: "r0", Node: "alpha", Destination: p, OpenView: n.open}
 	for _, change := range changes {
 		change(&o)
 	}
 	return Run(context.Background(), o)
 }
 
-func (n *node) backUp(t failer, p Place, changes ...func(*Options)) Result {
+func (n *node) backUp(t failer, p Destination, changes ...func(*Options)) Result {
 	t.Helper()
 	r, err := n.try(p, changes...)
 	if err != nil {
@@ -281,20 +281,20 @@ func (n *node) backUp(t failer, p Place, changes ...func(*Options)) Result {
 	return r
 }
 
-func keep(k Keep) func(*Options) { return func(o *Options) { o.Keep = &k } }
+func keep(k Retention) func(*Options) { return func(o *Options) { o.Retention = &k } }
 
-// expectState compares a backup with what it was made from.
-func expectState(t failer, p Place, name string, want map[int]content) {
+// expectBackup compares a backup with what it was made from.
+func expectBackup(t failer, p Destination, name string, want map[int]content) {
 	t.Helper()
 	r, err := p.Open(context.Background(), name, nil)
 	if err != nil {
 		t.Fatalf("%v", err)
 	}
 	defer r.Close()
-	if len(r.State().Volumes) != len(want) {
-		t.Fatalf("%s has %d volumes in place of %d", name, len(r.State().Volumes), len(want))
+	if len(r.Backup().Volumes) != len(want) {
+		t.Fatalf("%s has %d volumes in place of %d", name, len(r.Backup().Volumes), len(want))
 	}
-	for _, v := range r.State().Volumes {
+	for _, v := range r.Backup().Volumes {
 		c := want[v.Number]
 		missing := maps.Clone(c.seeds)
 		maps.DeleteFunc(missing, func(_ int64, seed uint64) bool { return seed == zeroSeed })

@@ -10,9 +10,9 @@ import (
 
 // GenerationsOf returns the data generations of a volume from the daemon's status, without a view. It must return all
 // that a view does, or a node would reject a backup that it can build on.
-func LineageOf(r *control.Resource, d *control.Device) view.Lineage {
+func GenerationsOf(r *control.Resource, d *control.Device) view.Generations {
 	if d.Info.DiskState == genl.Diskless {
-		return view.LineageOf(d.Stats.ExposedDataUUID, nil)
+		return view.GenerationsOf(d.Stats.ExposedDataUUID, nil)
 	}
 	var ancestors []uint64
 	for _, c := range r.Connections {
@@ -22,5 +22,5 @@ func LineageOf(r *control.Resource, d *control.Device) view.Lineage {
 			}
 		}
 	}
-	return view.LineageOf(d.Stats.CurrentUUID, slices.Concat(ancestors, d.Stats.HistoryUUIDs[:], d.Facts.History[:]))
+	return view.GenerationsOf(d.Stats.CurrentUUID, slices.Concat(ancestors, d.Stats.HistoryUUIDs[:], d.Facts.History[:]))
 }

@@ -11,20 +11,20 @@ import (
 )
 
 // A node was forced on an older disk. It may have begun a generation of its own since.
-func TestBackupGoesOnBehindAStateThatIsAhead(t *testing.T) {
-	onlyNewest := keep(Keep{Last: 1})
-	for _, forced := range []view.Lineage{{Current: 8}, {Current: 12, Ancestors: []uint64{8}}} {
-		for _, holder := range []string{model.GivenUp, model.Pin} {
-			nearAndFar(t, func(t *testing.T, p Place) {
+func TestBackupContinuesAfterOneThatIsAhead(t *testing.T) {
+	onlyNewest := keep(Retention{Last: 1})
+	for _, forced := range []view.Generations{{Current: 8}, {Current: 12, Ancestors: []uint64{8}}} {
+		for _, holder := range []string{model.GivenUp, model.UserPin} {
+			nearAndFar(t, func(t *testing.T, p Destination) {
 				lost, last := newNode(mib), newNode(mib)
-				lost.lineage, last.lineage = view.Lineage{Current: 10, Ancestors: []uint64{8}}, forced
+				lost.generations, last.generations = view.Generations{Current: 10, Ancestors: []uint64{8}}, forced
 				lost.write(0, 0, 9)
 				ahead, stored := lost.backUp(t, p), lost.snapshot()
 				last.crash() // Its views have other marks.
 				last.now = lost.now
 				last.write(0, 20, 3)
 				if holder == model.GivenUp {
-					_, err := p.Hold(t.Context(), ahead.Name, holder, io.Discard)
+					_, err := p.Pin(t.Context(), ahead.Name, holder, io.Discard)
 					must(t, err)
 				} else if r := last.backUp(t, p, func(o *Options) { o.Force = true }); r.Pinned != ahead.Name {
 					t.Errorf("--force has pinned %q", r.Pinned)
@@ -38,11 +38,11 @@ func TestBackupGoesOnBehindAStateThatIsAhead(t *testing.T) {
 					}
 					last.backUp(t, p, onlyNewest)
 				}
-				expectState(t, p, "", last.snapshot())
-				expectState(t, p, ahead.Name, stored)
+				expectBackup(t, p, "", last.snapshot())
+				expectBackup(t, p, ahead.Name, stored)
 				l, err := p.List(t.Context(), io.Discard)
-				if must(t, err); len(l.States) != 2 || !slices.Equal(l.States[0].Holds, []string{holder}) {
-					t.Errorf("the folder has %+v", l.States)
+				if must(t, err); len(l.Backups) != 2 || !slices.Equal(l.Backups[0].Pins, []string{holder}) {
+					t.Errorf("the folder has %+v", l.Backups)
 				}
 			})
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // corruption changes a block in a layer, wherever it is there.
-func rot(t *testing.T, path string, content []byte) {
+func corruption(t *testing.T, path string, content []byte) {
 	b, err := os.ReadFile(path)
 	must(t, err)
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -23,37 +23,37 @@ func rot(t *testing.T, path string, content []byte) {
 
 // The daemon knows that nothing has changed, and the block is sent all the same.
 func TestNextBackupHeals(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
 		n := newNode(mib)
 		n.write(0, 0, 9)
 		first := n.backUp(t, p).Name
-		rot(t, p.Path+"/layers/1-0.qcow2", n.volumes[0].block(3))
-		must(t, p.Suspect(t.Context(), "", nil))
+		corruption(t, p.Path+"/layers/1-0.qcow2", n.volumes[0].block(3))
+		must(t, p.MarkSuspect(t.Context(), "", nil))
 		if r := n.backUp(t, p); !r.Healed || r.Changed != block.Size || !slices.Equal(r.Damaged, []string{first}) {
 			t.Errorf("after a failed check: %+v", r)
 		}
-		expectState(t, p, "", n.snapshot())
+		expectBackup(t, p, "", n.snapshot())
 
 		// This block becomes corrupt after the folder was looked at, so only the read-back finds it.
-		hasRotted := false
+		hasCorruption := false
 		r := n.backUp(t, p, func(o *Options) {
 			n.write(0, 20, 1)
 			o.Progress = func(step Step, _, _ int64) {
-				if step == Copying && !hasRotted {
-					hasRotted = true
-					rot(t, p.Path+"/layers/1-0.qcow2", n.volumes[0].block(5))
+				if step == Copying && !hasCorruption {
+					hasCorruption = true
+					corruption(t, p.Path+"/layers/1-0.qcow2", n.volumes[0].block(5))
 				}
 			}
 		})
 		if !r.Healed || r.Changed != block.Size {
 			t.Errorf("after a read-back: %+v", r)
 		}
-		expectState(t, p, "", n.snapshot())
+		expectBackup(t, p, "", n.snapshot())
 	})
 }
 
 func TestVanishedFolderIsNotBegunAnew(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
 		n, memory := newNode(mib), t.TempDir()
 		remembering := func(o *Options) { o.Memory = memory }
 		id := n.backUp(t, p, remembering).FolderID
@@ -83,8 +83,8 @@ func TestVanishedFolderIsNotBegunAnew(t *testing.T) {
 	})
 }
 
-func TestAttachmentsStayWithTheirState(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
+func TestAttachmentsStayWithTheirBackup(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
 		n := newNode(mib)
 		attach := func(size int) func(*Options) {
 			return func(o *Options) { o.Attachments = map[string][]byte{"r0.res": make([]byte, size)} }

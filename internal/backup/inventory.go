@@ -12,22 +12,22 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file lets a node notice that backups have vanished from a repository, or that it is damaged.
 
 // memory returns where this node keeps its records of the repository. They belong to the resource that has it as its
 // saved destination, or else to a resource without one that this node has backed up there.
-func (p Place) memory() restic.Memory {
-	m := restic.Memory{VarLib: folders.VarLib, Place: p.String()}
-	if m.Resource = farcopy.ResourceAt(m.Place); m.Resource != "" {
-		own := farcopy.KeysOf(m.Place)
-		m.IsHome, m.HasNodeKeys = true, own != nil && p.Keys != nil && own.Password == p.Keys.Password && slices.Equal(own.Env, p.Keys.Env)
+func (p Destination) memory() restic.Memory {
+	m := restic.Memory{VarLib: folders.VarLib, Destination: p.String()}
+	if m.Resource = farcopy.ResourceAt(m.Destination); m.Resource != "" {
+		own := farcopy.KeysOf(m.Destination)
+		m.IsDefault, m.HasNodeKeys = true, own != nil && p.Keys != nil && own.Password == p.Keys.Password && slices.Equal(own.Env, p.Keys.Env)
 		return m
 	}
-	for _, f := range kept.BackupFolder.Find(m.VarLib, "") {
-		if home, _, _ := farcopy.HomeOf(f.Resource); home == nil && f.Resource != "" && slices.Contains(kept.Usual().BackupFolders(f.Resource), m.Place) {
+	for _, f := range statefile.BackupFolder.Find(m.VarLib, "") {
+		if home, _, _ := farcopy.DestinationOf(f.Resource); home == nil && f.Resource != "" && slices.Contains(statefile.Usual().BackupFolders(f.Resource), m.Destination) {
 			m.Resource = f.Resource
 			break
 		}
@@ -45,13 +45,13 @@ func RefreshInventories(resources []string) {
 		if time.Since(began) > startLimit {
 			return
 		}
-		p, isKnown, err := PlaceOf(resource)
+		p, isKnown, err := DestinationOf(resource)
 		if !isKnown || err != nil || p.Restic == "" {
 			continue
 		}
-		look, repeated := farcopy.LastInventory(resource), farcopy.Look(resource)
-		isDue := time.Since(look).Abs() >= period && (repeated == nil || !repeated.IsAtWork) // A running unit polls twice as often.
-		if !isDue && !p.hasChangedSince(look) {
+		listedAt, repeated := farcopy.LastInventory(resource), farcopy.Read(resource)
+		isDue := time.Since(listedAt).Abs() >= period && (repeated == nil || !repeated.IsRunning) // A running unit polls twice as often.
+		if !isDue && !p.hasChangedSince(listedAt) {
 			continue
 		}
 		p.isUnattended = true
@@ -64,7 +64,7 @@ func RefreshInventories(resources []string) {
 
 // hasChangedSince reports whether a file that a listing reads has been modified. It returns false unless the repository
 // is on this machine, and answers.
-func (p Place) hasChangedSince(look time.Time) bool {
+func (p Destination) hasChangedSince(listedAt time.Time) bool {
 	const timeout = 500 * time.Millisecond
 	if !filepath.IsAbs(p.Restic) {
 		return false
@@ -78,7 +78,7 @@ func (p Place) hasChangedSince(look time.Time) bool {
 		}
 		answer <- slices.ContainsFunc(names, func(name string) bool {
 			info, err := os.Stat(filepath.Join(p.Restic, name))
-			return err == nil && !info.ModTime().Before(look)
+			return err == nil && !info.ModTime().Before(listedAt)
 		})
 	}()
 	select {
@@ -91,9 +91,9 @@ func (p Place) hasChangedSince(look time.Time) bool {
 
 // ReadBackIdleRepositories does the daily verification of each repository of this node that has no schedule.
 func ReadBackIdleRepositories(ctx context.Context, stderr io.Writer) (failures error) {
-	for _, f := range kept.Place.Find(folders.VarLib, "") {
-		p, isKnown, err := PlaceOf(f.Resource)
-		if !isKnown || err != nil || p.Restic == "" || farcopy.Look(f.Resource) != nil { // health tells of a damaged file.
+	for _, f := range statefile.Destination.Find(folders.VarLib, "") {
+		p, isKnown, err := DestinationOf(f.Resource)
+		if !isKnown || err != nil || p.Restic == "" || farcopy.Read(f.Resource) != nil { // health tells of a damaged file.
 			continue
 		}
 		repository, err := p.repository(stderr, nil)

@@ -48,7 +48,7 @@ func TestEnvFileMayNameTheRepositoryAndThePassword(t *testing.T) {
 			if c.env == "" {
 				envFile = ""
 			}
-			p, err := Place{Restic: "rest:https://vault/r0", Keys: &c.remembered}.WithKeys(c.passwordFile, envFile)
+			p, err := Destination{Restic: "rest:https://vault/r0", Keys: &c.remembered}.WithKeys(c.passwordFile, envFile)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -79,7 +79,7 @@ func TestAnyPasswordFileOfResticOpensItsRepository(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for _, files := range [][2]string{{"new", ""}, {"", "keys"}} {
-		p, err := Place{Restic: dir + "/repo"}.WithKeys(files[0], files[1])
+		p, err := Destination{Restic: dir + "/repo"}.WithKeys(files[0], files[1])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,8 +91,8 @@ func TestAnyPasswordFileOfResticOpensItsRepository(t *testing.T) {
 		if err := jsonform.Unmarshal(sent.Bytes(), &p.Keys); err != nil {
 			t.Fatal(err)
 		}
-		if l, err := p.List(t.Context(), io.Discard); err != nil || len(l.States) != 2 {
-			t.Errorf("with the files %q, the repository has %d states: %v", files, len(l.States), err)
+		if l, err := p.List(t.Context(), io.Discard); err != nil || len(l.Backups) != 2 {
+			t.Errorf("with the files %q, the repository has %d states: %v", files, len(l.Backups), err)
 		}
 	}
 }

@@ -25,22 +25,22 @@ var (
 )
 
 // parseRestic takes what restic's --repo does. A folder gets its whole path.
-func parseRestic(location string) (_ Place, err error) {
+func parseRestic(location string) (_ Destination, err error) {
 	location = strings.TrimPrefix(location, "local:")
 	switch {
 	case location == "" || len(location) > 400 || !utf8.ValidString(location) || strings.ContainsFunc(location, unicode.IsControl):
-		return Place{}, errors.New("that is no name of a repository. Write it like restic:/var/backups/r0 or restic:s3:https://s3.example.org/bucket/r0")
+		return Destination{}, errors.New("that is no name of a repository. Write it like restic:/var/backups/r0 or restic:s3:https://s3.example.org/bucket/r0")
 	case resticPassword().MatchString(location):
-		return Place{}, errors.New("the name of the repository has a password, which logs and backups would show. Give that in --env-file, as RESTIC_REST_PASSWORD")
+		return Destination{}, errors.New("the name of the repository has a password, which logs and backups would show. Give that in --env-file, as RESTIC_REST_PASSWORD")
 	case !resticScheme().MatchString(location):
 		location, err = filepath.Abs(location)
 	}
-	return Place{Restic: location}, err
+	return Destination{Restic: location}, err
 }
 
 // WithKeys returns the destination with the password and the variables from two files, either of which may be "".
 // Whatever the files do not set is taken from a resource of this node that has the same repository.
-func (p Place) WithKeys(passwordFile, envFile string) (_ Place, err error) {
+func (p Destination) WithKeys(passwordFile, envFile string) (_ Destination, err error) {
 	if p.Restic == "" && passwordFile+envFile != "" {
 		return p, errors.New("only a destination that begins with restic: has a password and keys. Leave out --password-file and --env-file, and know that a folder is not encrypted")
 	} else if p.Restic == "" {
@@ -64,7 +64,7 @@ func (p Place) WithKeys(passwordFile, envFile string) (_ Place, err error) {
 }
 
 // repository returns the restic engine for p, which must be a repository. alive may be nil.
-func (p Place) repository(stderr io.Writer, alive func()) (*restic.Repository, error) {
+func (p Destination) repository(stderr io.Writer, alive func()) (*restic.Repository, error) {
 	p, err := p.WithKeys("", "")
 	if err != nil {
 		return nil, err

@@ -8,20 +8,20 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // A sender records the ID of each folder that it has used, so that it can tell a folder that has vanished from a new
 // one.
 
 // known returns this node's record of the destination, with the given ID.
-func (o *Options) known(id string) kept.FolderNote {
-	place := o.Place
-	place.Path = filepath.Clean(place.Path)
-	if whole, err := filepath.Abs(place.Path); err == nil && place.IsLocalFolder() {
-		place.Path = whole
+func (o *Options) known(id string) statefile.FolderNote {
+	destination := o.Destination
+	destination.Path = filepath.Clean(destination.Path)
+	if whole, err := filepath.Abs(destination.Path); err == nil && destination.IsLocalFolder() {
+		destination.Path = whole
 	}
-	return kept.FolderNote{Resource: o.Resource, Folder: place.String(), ID: id}
+	return statefile.FolderNote{Resource: o.Resource, Folder: destination.String(), ID: id}
 }
 
 // expectedID returns the ID that the folder had, or "" if a new one may be begun.
@@ -51,5 +51,5 @@ func (o *Options) remember(id string) {
 
 // IsNameOf reports whether a name in a folder is that of a resource, or one that it has had on this node.
 func IsNameOf(resource, name string) bool {
-	return name == resource || slices.Contains(kept.FormerNames(folders.VarLib, resource), name)
+	return name == resource || slices.Contains(statefile.FormerNames(folders.VarLib, resource), name)
 }

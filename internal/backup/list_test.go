@@ -6,21 +6,21 @@ import (
 	"testing"
 )
 
-func TestLook(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
-		expect := func(states int, isBusy bool) {
+func TestListOrEmpty(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
+		expect := func(backups int, isBusy bool) {
 			t.Helper()
-			if l, err := p.Look(t.Context(), nil); err != nil || len(l.States) != states || l.IsBusy != isBusy {
-				t.Fatalf("%+v, %v; want %d states, and busy %v", l, err, states, isBusy)
+			if l, err := p.ListOrEmpty(t.Context(), nil); err != nil || len(l.Backups) != backups || l.IsBusy != isBusy {
+				t.Fatalf("%+v, %v; want %d states, and busy %v", l, err, backups, isBusy)
 			}
 		}
-		if _, err := (Place{Host: p.Host, Path: filepath.Join(p.Path, "a/b")}).Look(t.Context(), nil); err == nil {
+		if _, err := (Destination{Host: p.Host, Path: filepath.Join(p.Path, "a/b")}).ListOrEmpty(t.Context(), nil); err == nil {
 			t.Error("a folder without a parent passes for a new one")
 		}
 		expect(0, false)
 		must(t, os.Mkdir(p.Path, 0o700))
 		expect(0, false)
-		w, err := (&Options{Place: p}).openWriter(t.Context(), "")
+		w, err := (&Options{Destination: p}).openWriter(t.Context(), "")
 		must(t, err)
 		expect(0, true)
 		must(t, w.Close())
@@ -35,10 +35,10 @@ func TestListShowsFilesThatWereTouched(t *testing.T) {
 		"layers/*.hashes": func(path string) error { return os.Truncate(path, 0) },
 		"*Z-*":            os.RemoveAll,
 	} {
-		p, n := Place{Path: t.TempDir()}, newNode(mib)
+		p, n := Destination{Path: t.TempDir()}, newNode(mib)
 		expect := func(want bool) {
 			t.Helper()
-			if l, err := p.List(t.Context(), nil); err != nil || l.IsTouched != want {
+			if l, err := p.List(t.Context(), nil); err != nil || l.IsModified != want {
 				t.Fatalf("%s: %+v, %v", pattern, l, err)
 			}
 		}

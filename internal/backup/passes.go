@@ -8,7 +8,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/view"
 )
 
@@ -31,7 +31,7 @@ func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Re
 	}
 	if o.Force && status.Newest.IsAheadOf(volumesOf(first)) { // Its writes may exist nowhere else.
 		r.Pinned = status.Newest.Name()
-		_, err = o.Place.Hold(ctx, r.Pinned, model.Pin, o.Stderr)
+		_, err = o.Destination.Pin(ctx, r.Pinned, model.UserPin, o.Stderr)
 	}
 	if err == nil {
 		err = o.pass(ctx, w, first, Copying, r)
@@ -45,7 +45,7 @@ func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Re
 	}
 	defer second.Close()
 	if !mayBuildOn(first, second) {
-		return errOvertaken
+		return errFirstPassStale
 	}
 	return o.pass(ctx, w, second, CatchingUp, r)
 }
@@ -53,10 +53,10 @@ func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Re
 // mayBuildOn reports whether two views have the same volumes, and the second has no disputed block that the first pass
 // has stored as undisputed.
 func mayBuildOn(first, second view.View) bool {
-	for number, doubted := range second.Info().Doubted {
-		for _, d := range doubted {
+	for number, disputed := range second.Info().Disputed {
+		for _, d := range disputed {
 			covers := func(known view.Range) bool { return known.Offset <= d.Offset && d.End() <= known.End() }
-			if !slices.ContainsFunc(first.Info().Doubted[number], covers) {
+			if !slices.ContainsFunc(first.Info().Disputed[number], covers) {
 				return false
 			}
 		}
@@ -70,8 +70,8 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	if !info.HasQuorum {
 		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
 	}
-	q := model.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Snapshot: o.Snapshot, IsUrgent: o.IsUrgent, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
-		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark, FormerNames: kept.FormerNames(folders.VarLib, o.Resource)}
+	q := model.Request{Retention: o.Retention, Force: o.Force, AnyDate: o.AnyDate, Snapshot: o.Snapshot, IsUrgent: o.IsUrgent, Origin: o.Origin, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
+		Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark, FormerNames: statefile.FormerNames(folders.VarLib, o.Resource)}
 	q.Volumes = volumesOf(v)
 	if err := w.Begin(ctx, q, o.progressOf(Checking)); err != nil {
 		return err
@@ -82,14 +82,14 @@ func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, 
 	read, err := w.Store(ctx, v, o.progressOf(step))
 	r.Read, r.HasReadAll = r.Read+read, r.HasReadAll || slices.ContainsFunc(v.Volumes(), lacksChanges)
 	if errors.Is(err, ErrDamaged) {
-		return metDamage{err}
+		return foundCorruption{err}
 	}
 	return err
 }
 
 func volumesOf(v view.View) (all []model.Volume) {
 	for _, volume := range v.Volumes() {
-		all = append(all, model.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
+		all = append(all, model.Volume{Number: volume.Number(), Size: volume.Size(), Generations: volume.Generations()})
 	}
 	return all
 }
@@ -102,7 +102,7 @@ func lacksChanges(v view.Volume) bool {
 func (o *Options) viewOptions(status model.Status, since string) view.Options {
 	// restic reads whole pieces, in an order of its own.
 	return view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Since: since,
-		Once: o.Place.Restic == "", GivesWay: true, IsUrgent: o.IsUrgent, Force: o.Force}
+		Once: o.Destination.Restic == "", GivesWay: true, IsUrgent: o.IsUrgent, Force: o.Force}
 }
 
 // openView opens a view whose changes cover all that the destination lacks.
@@ -113,7 +113,7 @@ func (o *Options) openView(status model.Status) (view.Source, error) {
 	}
 	// The tracked changes are useless for a volume that the destination lacks, and unreliable for one that has another
 	// size there.
-	isInDoubt := func(volume view.Volume) bool {
+	isUnreliable := func(volume view.Volume) bool {
 		stored := status.Newest.Volume(volume.Number())
 		_, isKnown := volume.Changes()
 		return isKnown && (since == "" || stored == nil || stored.Size != volume.Size())
@@ -122,7 +122,7 @@ func (o *Options) openView(status model.Status) (view.Source, error) {
 		options := o.viewOptions(status, since)
 		options.KeepsUp = since != ""
 		v, err := o.OpenView(options)
-		if err != nil || !slices.ContainsFunc(v.Volumes(), isInDoubt) {
+		if err != nil || !slices.ContainsFunc(v.Volumes(), isUnreliable) {
 			return v, err
 		}
 		v.Close()

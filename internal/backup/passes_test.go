@@ -22,7 +22,7 @@ func TestSecondPass(t *testing.T) {
 		"one more volume":    {func(n *node) { n.volumes[1] = &content{mib, map[int64]uint64{3: 1 << 20}} }, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			nearAndFar(t, func(t *testing.T, p Place) {
+			nearAndFar(t, func(t *testing.T, p Destination) {
 				n := newNode(mib)
 				n.write(0, 0, 100)
 				n.meanwhile = func() { c.meanwhile(n) }
@@ -30,18 +30,18 @@ func TestSecondPass(t *testing.T) {
 				if c.read != 0 && (r.Read != c.read*block.Size || r.Changed != c.changed*block.Size) {
 					t.Errorf("%+v", r)
 				}
-				expectState(t, p, "", n.snapshot())
+				expectBackup(t, p, "", n.snapshot())
 				n.meanwhile = func() { t.Error("the next backup has thawed its view") }
 				n.write(0, 7, 1)
 				n.backUp(t, p)
-				expectState(t, p, "", n.snapshot())
+				expectBackup(t, p, "", n.snapshot())
 			})
 		})
 	}
 }
 
-func TestFirstPassAloneIsNoState(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, p Place) {
+func TestFirstPassAloneIsNoBackup(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, p Destination) {
 		n := newNode(mib)
 		n.write(0, 0, 100)
 		for stored := range 2 {
@@ -50,51 +50,51 @@ func TestFirstPassAloneIsNoState(t *testing.T) {
 			if _, err := n.try(p); !errors.Is(err, ErrNotFit) {
 				t.Fatalf("a node that loses quorum during the first pass gives %v", err)
 			}
-			if l, err := p.List(t.Context(), nil); err != nil || len(l.States) != stored {
-				t.Fatalf("the folder has the states %v (%v)", l.States, err)
+			if l, err := p.List(t.Context(), nil); err != nil || len(l.Backups) != stored {
+				t.Fatalf("the folder has the states %v (%v)", l.Backups, err)
 			}
 			n.meanwhile, n.hasQuorum = func() { n.write(0, 6, 1) }, true
 			n.backUp(t, p)
-			expectState(t, p, "", n.snapshot())
+			expectBackup(t, p, "", n.snapshot())
 		}
 	})
 }
 
 // The first pass has taken a block of which a scrub finds, before the second, that it may be wrong.
-func TestDoubtDuringTheFirstPass(t *testing.T) {
-	n, p := newNode(mib), Place{Path: t.TempDir()}
+func TestDisputeDuringTheFirstPass(t *testing.T) {
+	n, p := newNode(mib), Destination{Path: t.TempDir()}
 	n.write(0, 0, 9)
 	n.backUp(t, p)
 	stored := n.snapshot()
 	n.crash()
 	n.volumes[0].seeds[3] = 1 << 20
-	var doubted map[int][]view.Range
-	n.meanwhile = func() { doubted = map[int][]view.Range{0: {{Offset: 3 * block.Size, Length: block.Size}}} }
+	var disputed map[int][]view.Range
+	n.meanwhile = func() { disputed = map[int][]view.Range{0: {{Offset: 3 * block.Size, Length: block.Size}}} }
 	_, err := n.try(p, func(o *Options) {
 		o.OpenView = func(options view.Options) (view.Source, error) {
 			v, err := n.open(options)
-			v.(*fakeView).info.Doubted = doubted
+			v.(*fakeView).info.Disputed = disputed
 			return v, err
 		}
 	})
 	if !errors.Is(err, ErrNotFit) {
 		t.Errorf("the backup gives %v", err)
 	}
-	expectState(t, p, "", stored)
+	expectBackup(t, p, "", stored)
 }
 
 // The other disk is corrupt where this one and the folder have a hole.
-func TestDoubtedHoleIsNoDifference(t *testing.T) {
-	n, p := newNode(mib), Place{Path: t.TempDir()}
+func TestDisputedHoleIsNoDifference(t *testing.T) {
+	n, p := newNode(mib), Destination{Path: t.TempDir()}
 	n.write(0, 200, 9)
 	n.backUp(t, p)
 	n.crash()
 	n.backUp(t, p, func(o *Options) {
 		o.OpenView = func(options view.Options) (view.Source, error) {
 			v, err := n.open(options)
-			v.(*fakeView).info.Doubted = map[int][]view.Range{0: {{Offset: 50 * block.Size, Length: block.Size}}}
+			v.(*fakeView).info.Disputed = map[int][]view.Range{0: {{Offset: 50 * block.Size, Length: block.Size}}}
 			return v, err
 		}
 	})
-	expectState(t, p, "", n.snapshot())
+	expectBackup(t, p, "", n.snapshot())
 }

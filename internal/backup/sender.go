@@ -58,7 +58,7 @@ func (s *sender) sendVolume(ctx context.Context, v view.Volume) (err error) {
 		for _, j := range queue {
 			// No read may outlast the view. A repair breaks the view, so other reads may have failed before the one
 			// that reports the repair.
-			if other := <-j.ended; errors.Is(other, view.ErrMended) && errors.Is(err, view.ErrBroken) {
+			if other := <-j.ended; errors.Is(other, view.ErrRepaired) && errors.Is(err, view.ErrBroken) {
 				err = other
 			}
 		}
@@ -73,7 +73,7 @@ func (s *sender) sendVolume(ctx context.Context, v view.Volume) (err error) {
 		}
 		return err
 	}
-	for wanted, err := range batches(v, changes, s.from.Info().Doubted[v.Number()]) {
+	for wanted, err := range batches(v, changes, s.from.Info().Disputed[v.Number()]) {
 		if err == nil {
 			err = putUntil(window - 1)
 		}
@@ -101,7 +101,7 @@ func (s *sender) put(v view.Volume, j *job) error {
 	if len(j.batch.Runs) == 0 {
 		return s.w.Alive()
 	}
-	if err := s.checkUndoubted(v, j.batch.Runs); err != nil {
+	if err := s.checkUndisputed(v, j.batch.Runs); err != nil {
 		return err
 	}
 	return s.w.Put(&j.batch)
@@ -109,8 +109,8 @@ func (s *sender) put(v view.Volume, j *job) error {
 
 // checkUndisputed refuses to replace a stored block with one on which the disks disagree. The folder acts as a third
 // vote: a node whose copy matches the stored block may go on.
-func (s *sender) checkUndoubted(v view.Volume, changed []block.Run) error {
-	for _, d := range s.from.Info().Doubted[v.Number()] {
+func (s *sender) checkUndisputed(v view.Volume, changed []block.Run) error {
+	for _, d := range s.from.Info().Disputed[v.Number()] {
 		for _, r := range changed {
 			if from := max(r.First*block.Size, d.Offset); from < min(min(r.End(), s.stored)*block.Size, d.End()) {
 				return fmt.Errorf("%w: a scrub has found that the disks differ at offset %d of volume %d, and this one also differs from the folder. "+
@@ -122,7 +122,7 @@ func (s *sender) checkUndoubted(v view.Volume, changed []block.Run) error {
 }
 
 // batches cuts the changes of a volume into lists of at most block.PerBatch blocks. A hole counts as one block.
-func batches(v view.Volume, changes iter.Seq[view.Range], doubted []view.Range) iter.Seq2[[]block.Run, error] {
+func batches(v view.Volume, changes iter.Seq[view.Range], disputed []view.Range) iter.Seq2[[]block.Run, error] {
 	return func(yield func([]block.Run, error) bool) {
 		var runs []block.Run
 		room := int64(block.PerBatch)
@@ -133,7 +133,7 @@ func batches(v view.Volume, changes iter.Seq[view.Range], doubted []view.Range) 
 					yield(nil, fmt.Errorf("look for holes in volume %d: %w", v.Number(), err))
 					return
 				}
-				for extent = outsideOfDoubt(extent, doubted); next < extent.End(); {
+				for extent = splitAtDisputed(extent, disputed); next < extent.End(); {
 					part, cost := block.Run{First: next, Count: extent.End() - next, IsZero: extent.IsZero}, int64(1)
 					if !part.IsZero {
 						part.Count = min(part.Count, room)
@@ -174,8 +174,8 @@ func extentAt(v view.Volume, first, end int64) (block.Run, error) {
 
 // splitAtDisputed cuts a hole at a disputed block, so that this block is read. A hole is not compared with the folder,
 // so it would count as a difference.
-func outsideOfDoubt(extent block.Run, doubted []view.Range) block.Run {
-	for _, d := range doubted {
+func splitAtDisputed(extent block.Run, disputed []view.Range) block.Run {
+	for _, d := range disputed {
 		switch first, end := d.Offset/block.Size, block.Count(d.End()); {
 		case !extent.IsZero || end <= extent.First || first >= extent.End():
 		case first > extent.First:

@@ -106,7 +106,7 @@ type localReader struct {
 	*watchdog
 }
 
-func (r localReader) State() model.State { return r.reader.State() }
+func (r localReader) Backup() model.Backup { return r.reader.Backup() }
 
 func (r localReader) Attachments() (map[string][]byte, error) {
 	return watched(r.watchdog, func(*watchedCall) (map[string][]byte, error) { return r.reader.Attachments() })

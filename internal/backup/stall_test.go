@@ -13,10 +13,10 @@ import (
 func TestLocalFolderThatHangsIsGivenUp(t *testing.T) {
 	defer func(usual time.Duration) { folderTimeout = usual }(folderTimeout)
 	folderTimeout = 100 * time.Millisecond
-	p := Place{Path: hangtest.Folder(t)}
+	p := Destination{Path: hangtest.Folder(t)}
 	_, opening := p.Open(t.Context(), "", nil)
 	_, listing := p.List(t.Context(), nil)
-	_, holding := p.Hold(t.Context(), "1", "restore", nil)
+	_, holding := p.Pin(t.Context(), "1", "restore", nil)
 	for _, err := range []error{opening, listing, holding} {
 		if err == nil || !strings.Contains(err.Error(), "has not answered") {
 			t.Errorf("it ends with %v", err)
@@ -47,20 +47,20 @@ func TestStalledCallDoesNotCallBack(t *testing.T) {
 
 // health asks this at each call.
 func TestWhenALocalRepositoryIsListedAgain(t *testing.T) {
-	if (Place{Restic: hangtest.Folder(t)}).hasChangedSince(time.Now()) {
+	if (Destination{Restic: hangtest.Folder(t)}).hasChangedSince(time.Now()) {
 		t.Error("a repository that hangs is listed")
 	}
-	p := Place{Restic: t.TempDir()}
+	p := Destination{Restic: t.TempDir()}
 	if err := os.CopyFS(p.Restic, os.DirFS("restic/e2e/testdata/0.6")); err != nil {
 		t.Fatal(err)
 	}
-	look := time.Now().Add(time.Minute)
+	listedAt := time.Now().Add(time.Minute)
 	keys, _ := os.ReadDir(p.Restic + "/keys")
 	for _, name := range []string{".", "snapshots", "config", "keys", "keys/" + keys[0].Name()} {
-		isListedBefore := p.hasChangedSince(look)
-		if err := os.Chtimes(p.Restic+"/"+name, look, look); err != nil || isListedBefore || !p.hasChangedSince(look) {
+		isListedBefore := p.hasChangedSince(listedAt)
+		if err := os.Chtimes(p.Restic+"/"+name, listedAt, listedAt); err != nil || isListedBefore || !p.hasChangedSince(listedAt) {
 			t.Errorf("a change of %s is not told from none (%v)", name, err)
 		}
-		look = look.Add(time.Minute)
+		listedAt = listedAt.Add(time.Minute)
 	}
 }

@@ -19,14 +19,14 @@ type writer interface {
 	Verify(context.Context, model.Progress) error
 	Begin(context.Context, model.Request, model.Progress) error
 	Store(context.Context, view.Source, model.Progress) (read int64, _ error)
-	Commit(context.Context) (model.State, error)
+	Commit(context.Context) (model.Backup, error)
 	Prune(context.Context, model.Progress) (model.Pruned, error)
 	Close() error
 }
 
 // openWriter opens the engine for the destination. known is as for folder.OpenWriter.
 func (o *Options) openWriter(ctx context.Context, known string) (writer, error) {
-	p := o.Place
+	p := o.Destination
 	if p.Restic != "" {
 		var signs atomic.Int64
 		repository, err := p.repository(o.Stderr, func() {
@@ -39,12 +39,12 @@ func (o *Options) openWriter(ctx context.Context, known string) (writer, error) 
 		}
 		return repository.OpenWriter(ctx, known)
 	}
-	if p.isFar() {
+	if p.isRemote() {
 		c, err := p.connect(ctx, o.Stderr, func(c *link.Client) error { return c.OpenWriter(p.Path, known) })
-		return &folderWriter{blockWriter: c, place: p, stderr: o.Stderr}, err
+		return &folderWriter{blockWriter: c, destination: p, stderr: o.Stderr}, err
 	}
 	w, dir, err := folder.OpenWriter("", p.Path, known)
-	return &folderWriter{blockWriter: localWriter{w, dir}, place: p}, err
+	return &folderWriter{blockWriter: localWriter{w, dir}, destination: p}, err
 }
 
 // blockWriter is a folder.Writer here or on another machine.
@@ -56,7 +56,7 @@ type blockWriter interface {
 	BeginVolume() (stored int64, err error)
 	Compare([]block.Run, block.Hash) ([]block.Hash, error)
 	Put(*block.Batch) error
-	Commit() (model.State, error)
+	Commit() (model.Backup, error)
 	Prune(context.Context, model.Progress) (model.Pruned, error)
 	Close() error
 }
@@ -65,16 +65,16 @@ type blockWriter interface {
 // can take that name or prune that backup meanwhile, because the blockWriter has the lease.
 type folderWriter struct {
 	blockWriter
-	place  Place
-	stderr io.Writer
+	destination Destination
+	stderr      io.Writer
 
 	snapshot string
-	state    model.State
+	backup   model.Backup
 }
 
 func (w *folderWriter) Begin(ctx context.Context, q model.Request, progress model.Progress) error {
 	if w.snapshot = q.Snapshot; w.snapshot != "" {
-		l, err := w.place.List(ctx, w.stderr)
+		l, err := w.destination.List(ctx, w.stderr)
 		if err == nil {
 			err = l.CheckNewSnapshot(w.snapshot)
 		}
@@ -98,16 +98,16 @@ func (w *folderWriter) Store(ctx context.Context, from view.Source, progress mod
 	return s.read, err
 }
 
-func (w *folderWriter) Commit(context.Context) (_ model.State, err error) {
-	w.state, err = w.blockWriter.Commit()
-	return w.state, err
+func (w *folderWriter) Commit(context.Context) (_ model.Backup, err error) {
+	w.backup, err = w.blockWriter.Commit()
+	return w.backup, err
 }
 
 // Prune also names the snapshot, but only if the new backup has been verified.
 func (w *folderWriter) Prune(ctx context.Context, progress model.Progress) (model.Pruned, error) {
 	left, err := w.blockWriter.Prune(ctx, progress)
 	if err == nil && left.Damage == "" && w.snapshot != "" {
-		if _, err = w.place.Hold(ctx, w.state.Name(), model.SnapshotHolder(w.snapshot), w.stderr); err != nil {
+		if _, err = w.destination.Pin(ctx, w.backup.Name(), model.SnapshotHolder(w.snapshot), w.stderr); err != nil {
 			err = fmt.Errorf("it has not got its name: %w", err)
 		}
 	}
@@ -117,7 +117,7 @@ func (w *folderWriter) Prune(ctx context.Context, progress model.Progress) (mode
 // sent returns how many bytes a writer has sent through ssh.
 func sent(w writer) int64 {
 	if f, isFolder := w.(*folderWriter); isFolder {
-		if c, isFar := f.blockWriter.(*link.Client); isFar {
+		if c, isRemote := f.blockWriter.(*link.Client); isRemote {
 			return c.Sent()
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // CloseTimeout is how long a resource that goes down waits for the last write of the file.
-const ClosePatience = time.Second
+const CloseTimeout = time.Second
 
 // retryPeriod is the time from a failed write to the step that repeats it.
 const retryPeriod = 5 * time.Second
@@ -25,7 +25,7 @@ type file struct {
 	text []byte // The content of the file. It belongs to read at first, and then to the writer.
 }
 
-func (k *Keeper[Note, Has]) read(into any) error {
+func (k *Manager[Note, Has]) read(into any) error {
 	return k.record.Home.Use(k.record.Row, func(path string) (err error) {
 		if k.file.text, err = k.ReadBytes(path); err != nil {
 			return err
@@ -37,7 +37,7 @@ func (k *Keeper[Note, Has]) read(into any) error {
 // Store queues a write of a value. It must not be called before Load has read the file. The channel gets the outcome,
 // unless a later value replaces this one before its write has begun. If the value matters, a failure is logged and a
 // step follows after a while, so that the owner can store the record again.
-func (k *Keeper[Note, Has]) Store(value any, matters bool) <-chan error {
+func (k *Manager[Note, Has]) Store(value any, matters bool) <-chan error {
 	text, err := stored.Kind{}.Encode(value)
 	if err != nil {
 		panic("gossip: " + err.Error()) // Each part of a record fits into a note.
@@ -62,13 +62,13 @@ func (k *Keeper[Note, Has]) Store(value any, matters bool) <-chan error {
 }
 
 // IsUnstored reports whether the last write has failed, and its value matters.
-func (k *Keeper[Note, Has]) IsUnstored() bool {
+func (k *Manager[Note, Has]) IsUnstored() bool {
 	k.file.mu.Lock()
 	defer k.file.mu.Unlock()
 	return k.file.retry != nil
 }
 
-func (k *Keeper[Note, Has]) scheduleRetry(isDue bool) {
+func (k *Manager[Note, Has]) scheduleRetry(isDue bool) {
 	f := &k.file
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,7 +96,7 @@ func (f *file) writeAll() {
 	}
 }
 
-func (k *Keeper[Note, Has]) write(text []byte) error {
+func (k *Manager[Note, Has]) write(text []byte) error {
 	if bytes.Equal(text, k.file.text) {
 		return nil
 	}
@@ -109,14 +109,14 @@ func (k *Keeper[Note, Has]) write(text []byte) error {
 }
 
 // Close waits a moment for the last write, so that the resource's next manager finds it.
-func (k *Keeper[Note, Has]) Close() {
+func (k *Manager[Note, Has]) Close() {
 	k.file.mu.Lock()
 	writing := k.file.writing
 	k.file.mu.Unlock()
 	if writing != nil {
 		select {
 		case <-writing:
-		case <-time.After(ClosePatience):
+		case <-time.After(CloseTimeout):
 		}
 	}
 }

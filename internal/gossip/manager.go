@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -33,8 +33,8 @@ func (s Stamps) Overlap(other Stamps) bool {
 // Record is what the owner of a record gives to its Manager. Note is the type of its notes.
 type Record[Note any] struct {
 	Name string // It stands in the log, as in "the record of the scrubs".
-	Home *kept.Home
-	Row  *kept.Row
+	Home *statefile.Home
+	Row  *statefile.Row
 	Log  zerolog.Logger
 	Lock sync.Locker // It guards the record, and also what the Manager knows of the peers.
 	Send func(ctx context.Context, peer uint8, n Note) error
@@ -46,7 +46,7 @@ type Record[Note any] struct {
 
 // A Manager replicates and stores one record on one node. Has describes what a peer is known to have, and its zero
 // value stands for nothing.
-type Keeper[Note, Has any] struct {
+type Manager[Note, Has any] struct {
 	ReadBytes func(path string) ([]byte, error) // A test may replace it before Run.
 
 	record Record[Note]
@@ -57,12 +57,12 @@ type Keeper[Note, Has any] struct {
 }
 
 // New returns a Manager that does nothing until Run is called.
-func New[Note, Has any](r Record[Note]) *Keeper[Note, Has] {
-	return &Keeper[Note, Has]{ReadBytes: stored.Kind{}.ReadBytes, record: r, due: make(chan struct{}, 1), loaded: make(chan struct{}), peers: map[uint8]*Has{}}
+func New[Note, Has any](r Record[Note]) *Manager[Note, Has] {
+	return &Manager[Note, Has]{ReadBytes: stored.Kind{}.ReadBytes, record: r, due: make(chan struct{}, 1), loaded: make(chan struct{}), peers: map[uint8]*Has{}}
 }
 
 // Wake asks for a step, because the record, a role, a disk or the configuration has changed. It does not block.
-func (k *Keeper[Note, Has]) Wake() {
+func (k *Manager[Note, Has]) Wake() {
 	select {
 	case k.due <- struct{}{}:
 	default:
@@ -70,7 +70,7 @@ func (k *Keeper[Note, Has]) Wake() {
 }
 
 // Regreet says that a connection has come or gone, so that notes may have been lost.
-func (k *Keeper[Note, Has]) Regreet() {
+func (k *Manager[Note, Has]) Regreet() {
 	k.record.Lock.Lock()
 	clear(k.peers)
 	k.record.Lock.Unlock()
@@ -78,11 +78,11 @@ func (k *Keeper[Note, Has]) Regreet() {
 }
 
 // Loaded is closed when Load has returned, or is not needed. That may take for ever, because a file system may hang.
-func (k *Keeper[Note, Has]) Loaded() <-chan struct{} { return k.loaded }
+func (k *Manager[Note, Has]) Loaded() <-chan struct{} { return k.loaded }
 
 // Run reads the file, and takes steps until ctx ends. The first step follows the first Wake, and another one follows Load.
 // The caller calls Close afterwards.
-func (k *Keeper[Note, Has]) Run(ctx context.Context) {
+func (k *Manager[Note, Has]) Run(ctx context.Context) {
 	go func() {
 		defer close(k.loaded)
 		if k.record.Home.Stores() {
@@ -108,7 +108,7 @@ func (k *Keeper[Note, Has]) Run(ctx context.Context) {
 // Heard is called with the lock held for each note of a peer. A hello says that the peer has just connected to this
 // node, and wants the whole record. Heard returns what the peer is known to have, or nil if the peer has not been
 // greeted yet.
-func (k *Keeper[Note, Has]) Heard(peer uint8, isHello bool) *Has {
+func (k *Manager[Note, Has]) Heard(peer uint8, isHello bool) *Has {
 	if k.peers[peer] != nil && isHello {
 		k.peers[peer] = new(Has)
 	}
@@ -117,7 +117,7 @@ func (k *Keeper[Note, Has]) Heard(peer uint8, isHello bool) *Has {
 
 // Tell sends a peer the notes that lacks returns. lacks runs with the lock held, and adds those notes to has. If
 // isHello is true, its first note has to be a hello.
-func (k *Keeper[Note, Has]) Tell(ctx context.Context, peer uint8, lacks func(has *Has, isHello bool) []Note) {
+func (k *Manager[Note, Has]) Tell(ctx context.Context, peer uint8, lacks func(has *Has, isHello bool) []Note) {
 	k.record.Lock.Lock()
 	isHello := k.peers[peer] == nil
 	if isHello {

@@ -19,7 +19,7 @@ type Backup struct {
 	Error  string `json:"error,omitempty"`
 }
 
-func (j *judge) backup() {
+func (j *checker) backup() {
 	j.repositories()
 	b := j.Backup
 	if b == nil {
@@ -34,12 +34,12 @@ func (j *judge) backup() {
 		f.Reason = sentence(fmt.Sprint("The schedule of the backup cannot be used: ", b.Unreadable))
 		f.Advise("Repeat 'urbdadm backup' with --every and all its other options.")
 		j.add(f)
-	case !b.IsAtWork:
+	case !b.IsRunning:
 		f.Reason = "The unit that repeats the backup does not run on this node."
 		f.Advise("Start it.", Command{j.Node, []string{"systemctl", "restart", unit}})
 		j.add(f)
-	case isBackupStranded(b) && len(j.volumes) > 0:
-		j.strandedBackup(b, f)
+	case isBackupAhead(b) && len(j.volumes) > 0:
+		j.backupAhead(b, f)
 	case b.Status.Error != "":
 		f.Reason, f.Doing = sentence(fmt.Sprintf("The backup to %s has failed on this node: %s", b.Folder, b.Status.Error)), "The unit tries again."
 		f.Advise("Remove that cause. The unit's log has the earlier errors.", Command{j.Node, []string{"journalctl", "-u", unit}})
@@ -49,7 +49,7 @@ func (j *judge) backup() {
 }
 
 // snapshots is for a resource without a repeated backup. Otherwise the unit tells of damage.
-func (j *judge) snapshots() {
+func (j *checker) snapshots() {
 	if len(j.DamagedSnapshots) == 0 {
 		return
 	}
@@ -59,12 +59,12 @@ func (j *judge) snapshots() {
 	j.add(f)
 }
 
-// isBackupStranded reports whether this node has good disks and quorum, and the place refuses it for a state that is ahead.
-func isBackupStranded(b *farcopy.Backup) bool {
-	return b.IsAtWork && b.Status.Ahead != "" && b.Status.Error != "" && !b.Status.IsUnfit
+// isBackupAhead reports whether this node has good disks and quorum, and the place refuses it for a state that is ahead.
+func isBackupAhead(b *farcopy.Backup) bool {
+	return b.IsRunning && b.Status.Ahead != "" && b.Status.Error != "" && !b.Status.IsUnfit
 }
 
-func (j *judge) strandedBackup(b *farcopy.Backup, f Finding) {
+func (j *checker) backupAhead(b *farcopy.Backup, f Finding) {
 	f.Reason = fmt.Sprintf("The destination %s accepts no backup from this node, because its backup %s has writes that this node lacks.", b.Folder, b.Status.Ahead)
 	f.Risk = "What is written here is in no backup."
 	force := j.adm("backup", j.r.Name, b.Folder, "--force")
@@ -78,7 +78,7 @@ func (j *judge) strandedBackup(b *farcopy.Backup, f Finding) {
 }
 
 // backupBeforeForce returns what has to follow any advice to force this node, with a space before it, or "".
-func (j *judge) backupBeforeForce() string {
+func (j *checker) backupBeforeForce() string {
 	if j.Backup == nil || j.Backup.Status.Ahead == "" {
 		return ""
 	}
@@ -86,7 +86,7 @@ func (j *judge) backupBeforeForce() string {
 		j.Backup.Folder, j.r.Name, j.Backup.Status.Ahead)
 }
 
-func (j *judge) ageOfBackup(b *farcopy.Backup) {
+func (j *checker) ageOfBackup(b *farcopy.Backup) {
 	const tolerance = 5 * time.Second // The status may have been written after Now.
 	s := b.Status
 	if b.Unreadable != nil {
@@ -101,17 +101,17 @@ func (j *judge) ageOfBackup(b *farcopy.Backup) {
 		j.report.Backup.Newest = s.Newest.Unix()
 		text = fmt.Sprintf("The newest backup in %s is %s old. %s has sent it.", b.Folder, span(j.Now.Sub(s.Newest)), s.Sender)
 	}
-	if s.IsSending && b.IsAtWork {
+	if s.IsSending && b.IsRunning {
 		text += " This node is sending one."
 	}
-	if hasState && j.Now.Sub(s.Newest) < b.Patience() {
+	if hasState && j.Now.Sub(s.Newest) < b.MaxAge() {
 		j.note("%s", text)
 		return
 	}
 	f := Finding{Kind: BackupOld, Level: Warning, Reason: fmt.Sprintf("%s One is due every %s.", text, b.PeriodText()),
 		Doing: "A node with good disks and quorum sends the next backup as soon as it can.", Risk: "What has been written since is lost if all disks are.",
 		causes: []cause{ofKind(NoQuorum, NoGoodData)}}
-	if isBackupStranded(b) {
+	if isBackupAhead(b) {
 		f.causes = append(f.causes, ofKind(BackupFails))
 	}
 	f.Advise("A first backup takes its time, and so does one while applications write more than the link carries. Otherwise a node has an error.",

@@ -5,7 +5,7 @@ package health
 func Booting(node, name string) Report {
 	r := Down(node, name, Warning)
 	f := &r.Findings[0]
-	f.Reason, f.Doing, f.Mending = "systemd has not finished starting urbd@"+name+".service.", "systemd brings the resource up.", true
+	f.Reason, f.Doing, f.SelfHealing = "systemd has not finished starting urbd@"+name+".service.", "systemd brings the resource up.", true
 	f.Advise("Wait for that. If it lasts, 'systemctl list-jobs' shows what systemd waits for.", Adm(node, "wait-sync", name))
 	r.State = "The resource is coming up on this node."
 	return r

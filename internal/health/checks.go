@@ -23,56 +23,56 @@ type Check struct {
 
 // A checkRule makes a check. The check fails with a finding of one of the kinds.
 type checkRule struct {
-	name, text string
-	kinds      []Kind
-	isBlind    func(*judge) bool // It may be nil.
-	isMoot     func(*judge) bool // The resource has no use for the check. It may be nil.
+	name, text      string
+	kinds           []Kind
+	isUnknown       func(*checker) bool // It may be nil.
+	isNotApplicable func(*checker) bool // The resource has no use for the check. It may be nil.
 }
 
-func lacksFacts(j *judge) bool { return j.r.Facts.Unresponsive }
+func lacksFacts(j *checker) bool { return j.r.Facts.Unresponsive }
 
 var checkRules = []checkRule{
-	{name: "service", text: "The daemon answers, and no I/O waits or fails.", isBlind: lacksFacts,
+	{name: "service", text: "The daemon answers, and no I/O waits or fails.", isUnknown: lacksFacts,
 		kinds: []Kind{NotUp, Unresponsive, Suspended, IOFails, WritesLost, IOWaits, ReplacedPrimary, NoPrimary, RestoreUnfinished}},
 	{name: "nodes", text: "Every peer is connected, over all paths that are meant to be in use.",
 		kinds: []Kind{NotConnected, NoBitmapSlot, SplitBrain, PathDown, RemovedNode}},
 	{name: "disks", text: "Every disk is attached and UpToDate.",
 		kinds: []Kind{NoGoodData, NoDisk, OldData, PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled}},
-	{name: "verify", text: "No verify or scrub has found a difference, and no verify was cut short.", isBlind: lacksFacts,
+	{name: "verify", text: "No verify or scrub has found a difference, and no verify was cut short.", isUnknown: lacksFacts,
 		kinds: []Kind{BlocksDiffer, VerifyCutShort}},
-	{name: "scrub", text: "No scrub is overdue, and no block is known to be unreadable.", isBlind: lacksFacts,
+	{name: "scrub", text: "No scrub is overdue, and no block is known to be unreadable.", isUnknown: lacksFacts,
 		kinds: []Kind{ScrubOverdue, BadSector}},
 	{name: "configuration", text: "What runs is what the configuration says, so a reboot brings the same back.",
-		isBlind: func(j *judge) bool { return j.File == nil || j.File.WhyUnknown != "" },
-		kinds:   []Kind{ConfigDiffers}},
-	{name: "reconnect", text: "The secret and the certificates would do for the next connection.", isBlind: lacksFacts,
+		isUnknown: func(j *checker) bool { return j.File == nil || j.File.WhyUnknown != "" },
+		kinds:     []Kind{ConfigDiffers}},
+	{name: "reconnect", text: "The secret and the certificates would do for the next connection.", isUnknown: lacksFacts,
 		kinds: []Kind{SecretUntried, WeakSecret, Certificate, SettingsDiffer}},
-	{name: "promise", text: "The promise holds, and this node's votes can be stored and outlast a reboot.", isBlind: lacksFacts,
-		isMoot: func(j *judge) bool { return !j.hasOrAsksForPromise() },
-		kinds:  []Kind{NoPromise, VotesUnwritable, VotesVolatile}},
-	{name: "fail-over", text: "Quorum outlasts each loss of one node that the options allow for, and the handlers can be run.", isBlind: lacksFacts,
+	{name: "promise", text: "The promise holds, and this node's votes can be stored and outlast a reboot.", isUnknown: lacksFacts,
+		isNotApplicable: func(j *checker) bool { return !j.hasOrAsksForPromise() },
+		kinds:           []Kind{NoPromise, VotesUnwritable, VotesVolatile}},
+	{name: "fail-over", text: "Quorum outlasts each loss of one node that the options allow for, and the handlers can be run.", isUnknown: lacksFacts,
 		kinds: []Kind{NoQuorum, NoFailOver, BadHandler}},
 	{name: "promoter", text: "The service runs on one node, and this node is ready for its part in a failover.",
-		isMoot: func(j *judge) bool { return j.Service == nil },
-		kinds:  []Kind{ServiceDown, ServiceFailed, ServiceStuck, ServiceUnfenced, ServiceHeld, NoPromoter, NoStandby}},
+		isNotApplicable: func(j *checker) bool { return j.Service == nil },
+		kinds:           []Kind{ServiceDown, ServiceFailed, ServiceStuck, ServiceUnfenced, ServiceHeld, NoPromoter, NoStandby}},
 	{name: "backup", text: "The repeated backup has run recently, and this node's part in it has no error.",
-		isMoot: func(j *judge) bool { return j.Backup == nil },
-		kinds:  []Kind{BackupFails, BackupOld}},
-	{name: "speed", text: "No disk and no link has been slow in the last minute.", isBlind: lacksFacts,
+		isNotApplicable: func(j *checker) bool { return j.Backup == nil },
+		kinds:           []Kind{BackupFails, BackupOld}},
+	{name: "speed", text: "No disk and no link has been slow in the last minute.", isUnknown: lacksFacts,
 		kinds: []Kind{SlowDisk, SlowPeer, BadNetwork}},
-	{name: "errors", text: "No disk, no link and no part of the daemon has had errors in the last 15 minutes.", isBlind: lacksFacts,
+	{name: "errors", text: "No disk, no link and no part of the daemon has had errors in the last 15 minutes.", isUnknown: lacksFacts,
 		kinds: []Kind{DiskErrors, UnstableLink, LoggedError, DamagedFile}},
 }
 
-func (j *judge) checks() (all []Check) {
+func (j *checker) checks() (all []Check) {
 	for _, rule := range checkRules {
 		check := Check{Name: rule.name, Result: Passed, Text: rule.text}
 		switch {
 		case slices.ContainsFunc(rule.kinds, func(k Kind) bool { return j.report.Symptoms[k] != OK }):
 			check.Result = Failed
-		case rule.isMoot != nil && rule.isMoot(j):
+		case rule.isNotApplicable != nil && rule.isNotApplicable(j):
 			continue
-		case rule.isBlind != nil && rule.isBlind(j):
+		case rule.isUnknown != nil && rule.isUnknown(j):
 			check.Result = Unknown
 		}
 		all = append(all, check)

@@ -16,31 +16,31 @@ type Checksums struct {
 	// IsCounting says that the daemon is still reading what the disk has. The next three fields are too low until then.
 	IsCounting bool   `json:"counting,omitempty"`
 	KnownBytes uint64 `json:"known-bytes"` // The blocks with data that have a checksum.
-	// UnlearntBytes is how much was written and has no checksum yet. After a crash or a new beginning it is an upper limit.
-	UnlearntBytes uint64 `json:"unlearnt-bytes"`
+	// PendingBytes is how much was written and has no checksum yet. After a crash or a new beginning it is an upper limit.
+	PendingBytes uint64 `json:"unlearnt-bytes"`
 	// Share is KnownBytes out of the sum of both. Empty blocks need no checksum, so it is 1 for an empty volume.
 	Share      float64 `json:"share"`
 	Mismatches uint64  `json:"mismatches"` // How often a read has met a block that fails its checksum.
-	Mended     uint64  `json:"mended"`     // How many such blocks were written again from another copy.
+	Repaired   uint64  `json:"mended"`     // How many such blocks were written again from another copy.
 	Damaged    uint64  `json:"damaged"`    // How many blocks of the checksums themselves were found damaged.
 }
 
 // ChecksumsOf returns the figures of a volume's disk, or nil if it keeps no checksums.
 func ChecksumsOf(d *control.Device) *Checksums {
 	f := &d.Facts
-	if !f.HasSums {
+	if !f.HasChecksums {
 		return nil
 	}
-	known := min(f.SumsKnown, d.Stats.Size)
-	c := &Checksums{IsCounting: !f.SumsAreCounted, KnownBytes: known << 9, UnlearntBytes: min(f.SumsUnlearnt, d.Stats.Size-known) << 9,
-		Share: 1, Mismatches: f.Mismatches, Mended: f.MendedRot, Damaged: f.DamagedSums}
-	if c.UnlearntBytes > 0 {
-		c.Share = float64(c.KnownBytes) / float64(c.KnownBytes+c.UnlearntBytes)
+	known := min(f.ChecksumsKnown, d.Stats.Size)
+	c := &Checksums{IsCounting: !f.ChecksumsAreCounted, KnownBytes: known << 9, PendingBytes: min(f.ChecksumsMissing, d.Stats.Size-known) << 9,
+		Share: 1, Mismatches: f.Mismatches, Repaired: f.RepairedCorrupt, Damaged: f.DamagedChecksums}
+	if c.PendingBytes > 0 {
+		c.Share = float64(c.KnownBytes) / float64(c.KnownBytes+c.PendingBytes)
 	}
 	return c
 }
 
-func (j *judge) checksums(v *volume) {
+func (j *checker) checksums(v *volume) {
 	c := ChecksumsOf(v.Device)
 	text := "This node's disk of " + v.target()
 	switch {
@@ -54,11 +54,11 @@ func (j *judge) checksums(v *volume) {
 		return
 	case c.IsCounting:
 		text += " keeps checksums, which the daemon is counting."
-	case c.UnlearntBytes == 0:
+	case c.PendingBytes == 0:
 		text += fmt.Sprintf(" keeps checksums, and has lost none (100 %%). All %s with data have one.", prose.Size(c.KnownBytes))
 	default:
 		text += fmt.Sprintf(" keeps checksums for %s of the blocks that may have data, and has yet to compute those of up to %s. %s",
-			prose.Share(c.KnownBytes, c.KnownBytes+c.UnlearntBytes), prose.Size(c.UnlearntBytes), j.howSumsAreLearnt(v))
+			prose.Share(c.KnownBytes, c.KnownBytes+c.PendingBytes), prose.Size(c.PendingBytes), j.backfillNote(v))
 	}
 	if c.Mismatches > 0 {
 		text += fmt.Sprintf(" Reads that have met a block which fails its checksum: %d.", c.Mismatches)
@@ -66,7 +66,7 @@ func (j *judge) checksums(v *volume) {
 	j.note("%s", text)
 }
 
-func (j *judge) howSumsAreLearnt(v *volume) string {
+func (j *checker) backfillNote(v *volume) string {
 	switch {
 	case v.copies() == 1: // No other disk can know better.
 	case !j.canScrub(v):
@@ -77,8 +77,8 @@ func (j *judge) howSumsAreLearnt(v *volume) string {
 	return "The daemon is doing so, and gives way to applications."
 }
 
-// stepsForLostRot has a blank at its end.
-func (j *judge) stepsForLostRot(v *volume, offset uint64) string {
+// stepsForUnrepairableBlock has a blank at its end.
+func (j *checker) stepsForUnrepairableBlock(v *volume, offset uint64) string {
 	return fmt.Sprintf("'urbdadm checksums %s --copy-out %d --to FOLDER' gives you its bytes as they are, and 'urbdadm checksums %[1]s --accept %[2]d' "+
 		"has the copy of one node served again. ", v.target(), offset)
 }

@@ -14,7 +14,7 @@ func TestChecksumsAreAdvisedOnlyWithInternalMetaData(t *testing.T) {
 		if isExternal {
 			s.disk.Disk.MetaDev, s.disk.Disk.MetaDevIdx = "/dev/meta", genl.MetaFlexExternal
 		}
-		text := fmt.Sprintf("%+v", Judge(s.Resource, Context{Node: "alpha"}))
+		text := fmt.Sprintf("%+v", Evaluate(s.Resource, Context{Node: "alpha"}))
 		if !strings.Contains(text, "keeps no checksums") || strings.Contains(text, "--add") == isExternal || strings.Contains(text, "dm-integrity") != isExternal {
 			t.Errorf("with external meta data %v: %s", isExternal, text)
 		}

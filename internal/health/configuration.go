@@ -34,7 +34,7 @@ type OpenHandler struct {
 }
 
 // openHandlers warns only of what looks like a password, because most handlers of DRBD's manual have a harmless argument.
-func (j *judge) openHandlers() {
+func (j *checker) openHandlers() {
 	for _, h := range j.File.OpenHandlers {
 		text := fmt.Sprintf("Every user can read the handler %s in %s", h.Name, h.File)
 		if !h.SeemsToBeSecret {
@@ -48,7 +48,7 @@ func (j *judge) openHandlers() {
 	}
 }
 
-func (j *judge) configuration() {
+func (j *checker) configuration() {
 	file, name := j.File, j.r.Name
 	if file == nil {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-func (j *judge) connections() {
+func (j *checker) connections() {
 	var absent []*control.Connection
 	for i := range j.r.Connections {
 		c := &j.r.Connections[i]
@@ -50,7 +50,7 @@ func isStandAlone(c *control.Connection) bool { return c.Info.State == genl.Stan
 func reasonOf(c *control.Connection) string { return cmp.Or(c.Facts.Reason, c.Stats.Why) }
 
 // nextConnection judges what would keep the next connection to a peer from being made.
-func (j *judge) nextConnection(c *control.Connection) {
+func (j *checker) nextConnection(c *control.Connection) {
 	name := c.Net.Name
 	if text := c.Stats.TLSWarning; text != "" {
 		f := Finding{Kind: Certificate, Level: Warning, Peer: name, Reason: sentence("TLS to " + name + ": " + text), Doing: doingNothing,
@@ -72,7 +72,7 @@ func (j *judge) nextConnection(c *control.Connection) {
 }
 
 // paths judges a connection that is meant to use all its paths at once.
-func (j *judge) paths(c *control.Connection) {
+func (j *checker) paths(c *control.Connection) {
 	var idle []string
 	for _, p := range c.Paths {
 		if !p.Established {
@@ -114,14 +114,14 @@ func unguarded(r *control.Resource, c *control.Connection) bool {
 	return r.Quorum() == genl.QuorumOff && c.Net.FencingPolicy == dontCare
 }
 
-func (j *judge) twoWriters(c *control.Connection) {
+func (j *checker) twoWriters(c *control.Connection) {
 	name, ours := c.Net.Name, uint64(0)
 	for i := range c.PeerDevices {
 		ours += c.PeerDevices[i].Stats.Owed()
 	}
 	text := fmt.Sprintf("%s and %s were both Primary when they met again.", j.Node, name)
-	if c.Facts.ApartSince != 0 {
-		text += " They have been apart since " + prose.Date(c.Facts.ApartSince) + "."
+	if c.Facts.DisconnectedSince != 0 {
+		text += " They have been apart since " + prose.Date(c.Facts.DisconnectedSince) + "."
 	}
 	text += fmt.Sprintf(" Here %s have changed. If %s has written too, that is a split brain.", prose.Sectors(ours), name)
 	f := Finding{Kind: SplitBrain, Level: Critical, Peer: name, Reason: text, Doing: "The daemon refuses the connection, so that neither side is overwritten.",
@@ -131,7 +131,7 @@ func (j *judge) twoWriters(c *control.Connection) {
 }
 
 // remedy returns what to do about a connection that is down.
-func (j *judge) remedy(c *control.Connection) remedy {
+func (j *checker) remedy(c *control.Connection) remedy {
 	r, isKnown := remedyFor(c)
 	isPrimary := j.r.Info.Role == genl.RolePrimary
 	hasWritten := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Stats.Owed() > 0 })
@@ -152,7 +152,7 @@ func (j *judge) remedy(c *control.Connection) remedy {
 }
 
 // notConnected is the finding of some peers that are away, and need the same step.
-func (j *judge) notConnected(absent []*control.Connection) {
+func (j *checker) notConnected(absent []*control.Connection) {
 	first := absent[0]
 	f := Finding{Kind: NotConnected, Level: Warning, Peer: first.Net.Name, Doing: "The daemon keeps trying to connect.", Risk: j.riskWithout(first)}
 	var names, reasons []string
@@ -167,7 +167,7 @@ func (j *judge) notConnected(absent []*control.Connection) {
 	f.causes = []cause{replacement, ofKind(BadNetwork).about(names...)}
 	if isStandAlone(first) {
 		f.Doing = "The connection is StandAlone: the daemon does not try to connect."
-	} else if e, found := j.stranger(first.Facts.ApartSince); found {
+	} else if e, found := j.rejectedCaller(first.Facts.DisconnectedSince); found {
 		f.Reason += " " + turnedAway(e)
 		text = fmt.Sprintf("If %s is an address of %s, make the addresses in the configuration the same on both nodes. %s", e.From, prose.List(names, "or"), text)
 	}
@@ -185,11 +185,11 @@ func (j *judge) notConnected(absent []*control.Connection) {
 }
 
 // goesOnAsPrimary reports whether this node serves the resource, so that apply would build on its data.
-func (j *judge) goesOnAsPrimary() bool {
+func (j *checker) goesOnAsPrimary() bool {
 	return j.r.Info.Role == genl.RolePrimary && j.allVolumes(func(v *volume) bool { return v.Info.HasQuorum })
 }
 
-func (j *judge) howToReplace(absent []string) string {
+func (j *checker) howToReplace(absent []string) string {
 	arguments := "as HOST:DISK or HOST:none"
 	if slices.ContainsFunc(j.r.Connections, func(c control.Connection) bool { return c.Net.Witness != "" }) {
 		arguments = "as HOST:DISK, with --witness and --token-file"
@@ -198,15 +198,15 @@ func (j *judge) howToReplace(absent []string) string {
 }
 
 // isHeldByDisk reports whether a connection is not tried again, because a disk here has not finished what came over the last one.
-func (j *judge) isHeldByDisk(c *control.Connection) bool {
-	hangs := func(v *volume) bool { return milliseconds(v.Facts.DiskWaitsMs) >= RequestPatience }
+func (j *checker) isHeldByDisk(c *control.Connection) bool {
+	hangs := func(v *volume) bool { return milliseconds(v.Facts.DiskWaitsMs) >= RequestWarnAfter }
 	return c.Info.State > genl.StandAlone && c.Info.State < genl.Connecting && slices.ContainsFunc(j.volumes, hangs)
 }
 
 func whyAbsent(c *control.Connection) string {
 	text := c.Net.Name + " is not connected"
-	if c.Facts.ApartSince != 0 {
-		text = c.Net.Name + " has not been connected since " + prose.Date(c.Facts.ApartSince)
+	if c.Facts.DisconnectedSince != 0 {
+		text = c.Net.Name + " has not been connected since " + prose.Date(c.Facts.DisconnectedSince)
 	}
 	switch reason := reasonOf(c); {
 	case reason == "":
@@ -219,7 +219,7 @@ func whyAbsent(c *control.Connection) string {
 }
 
 // riskWithout says what the absence of a peer puts at risk.
-func (j *judge) riskWithout(c *control.Connection) string {
+func (j *checker) riskWithout(c *control.Connection) string {
 	var worst *volume
 	missed := uint64(0)
 	for _, v := range j.volumes {
@@ -250,12 +250,12 @@ func (j *judge) riskWithout(c *control.Connection) string {
 	return risk
 }
 
-func (j *judge) splitBrain(c *control.Connection) {
+func (j *checker) splitBrain(c *control.Connection) {
 	name := c.Net.Name
 	text := fmt.Sprintf("Split brain: %s and %s have each gone on without the other.", j.Node, name)
 	switch {
-	case c.Facts.ApartSince != 0:
-		text += " They have been apart since " + prose.Date(c.Facts.ApartSince) + "."
+	case c.Facts.DisconnectedSince != 0:
+		text += " They have been apart since " + prose.Date(c.Facts.DisconnectedSince) + "."
 	case c.Facts.SplitBrainSince != 0:
 		text += " That was found at " + prose.Date(c.Facts.SplitBrainSince) + "."
 	}
@@ -273,7 +273,7 @@ func (j *judge) splitBrain(c *control.Connection) {
 		Next:     fmt.Sprintf("To give up the changes of %[1]s, run on %[1]s: 'urbdadm split-brain %[3]s --keep %[2]s'. To give up those of %[2]s, run on %[2]s: 'urbdadm split-brain %[3]s --keep %[1]s'.", j.Node, name, j.r.Name)})
 }
 
-func (j *judge) noSlot(c *control.Connection) {
+func (j *checker) noSlot(c *control.Connection) {
 	needed := uint32(0)
 	for i := range j.r.Devices {
 		slots := j.r.Devices[i].Facts.Slots

@@ -30,38 +30,38 @@ type voter struct {
 	hostsWitness bool
 }
 
-// electorate has all nodes of a volume. This node is the first.
-type electorate struct {
+// voterSet has all nodes of a volume. This node is the first.
+type voterSet struct {
 	r      *control.Resource
 	voters []voter
 }
 
-func electorateOf(r *control.Resource, v *volume) electorate {
+func votersOf(r *control.Resource, v *volume) voterSet {
 	voters := []voter{{name: thisNode, id: r.Opts.NodeID, isHere: true, isClient: v.client(), isGood: v.good(), primary: r.Info.Role == genl.RolePrimary,
 		cannotStore: v.needsStore(v.client()) && r.Facts.VotesUnwritable != ""}}
 	for _, p := range v.peers {
 		f := &p.conn.Facts
 		next := voter{name: p.name(), id: p.conn.PeerNodeID, isHere: p.connected(), isClient: p.client(), isGood: p.good(), primary: p.primary(),
 			cannotStore: v.needsStore(p.client()) && f.CannotStoreVote, isWitness: p.conn.Net.Witness != "", hostsWitness: f.HostsWitness}
-		if f.TellsOfVote {
+		if f.ReportsVote {
 			next.lacks = ^f.Reaches
 		}
 		voters[0].hostsWitness = voters[0].hostsWitness || f.IsLocalWitness
 		voters = append(voters, next)
 	}
-	return electorate{r, voters}
+	return voterSet{r, voters}
 }
 
 // areApart reports whether two connected peers do not reach each other. One end may notice that before the other does. This
 // node's own connections are known first-hand.
-func (e electorate) areApart(a, b int) bool {
+func (e voterSet) areApart(a, b int) bool {
 	x, y := &e.voters[a], &e.voters[b]
 	return a != b && a != 0 && b != 0 && x.isHere && y.isHere && (x.lacks&(1<<y.id) != 0 || y.lacks&(1<<x.id) != 0)
 }
 
 // hasQuorum reports whether the voter with the index leader would have quorum without the one with the index lost. With
 // isIdeal it disregards what the notes say.
-func (e electorate) hasQuorum(leader, lost int, isIdeal bool) bool {
+func (e voterSet) hasQuorum(leader, lost int, isIdeal bool) bool {
 	var nodes []forecast.Node
 	for i, v := range e.voters {
 		isUseless := v.cannotStore || e.areApart(leader, i) || v.isWitness && e.voters[lost].hostsWitness
@@ -76,8 +76,8 @@ func (e electorate) hasQuorum(leader, lost int, isIdeal bool) bool {
 
 // survives reports whether the volume could be used without a voter: each other Primary keeps its quorum, or else a node with
 // a good disk could take over.
-func (e electorate) survives(lost int, isIdeal bool) bool {
-	hasPrimary, hasHeir := false, false
+func (e voterSet) survives(lost int, isIdeal bool) bool {
+	hasPrimary, hasSuccessor := false, false
 	for i, v := range e.voters {
 		switch {
 		case i == lost:
@@ -86,19 +86,19 @@ func (e electorate) survives(lost int, isIdeal bool) bool {
 		case v.primary:
 			hasPrimary = true
 		case v.isGood:
-			hasHeir = hasHeir || e.hasQuorum(i, lost, isIdeal)
+			hasSuccessor = hasSuccessor || e.hasQuorum(i, lost, isIdeal)
 		}
 	}
-	return hasPrimary || hasHeir
+	return hasPrimary || hasSuccessor
 }
 
 // isFatal reports whether it is due to what the notes say that the volume could not be used without a voter.
-func (e electorate) isFatal(lost int) bool {
+func (e voterSet) isFatal(lost int) bool {
 	return e.r.Quorum() != genl.QuorumOff && e.voters[lost].isHere && !e.survives(lost, false) && e.survives(lost, true)
 }
 
 // fatalLosses names the nodes for which isFatal holds.
-func (e electorate) fatalLosses() (names []string) {
+func (e voterSet) fatalLosses() (names []string) {
 	for i, v := range e.voters {
 		if e.isFatal(i) {
 			names = append(names, v.name)
@@ -108,7 +108,7 @@ func (e electorate) fatalLosses() (names []string) {
 }
 
 // brokenLinks describes the links between peers that are down, and names the servers at their ends.
-func (e electorate) brokenLinks() (links, servers []string) {
+func (e voterSet) brokenLinks() (links, servers []string) {
 	for a, x := range e.voters {
 		for b, y := range e.voters[:a] {
 			if !e.areApart(a, b) {
@@ -126,7 +126,7 @@ func (e electorate) brokenLinks() (links, servers []string) {
 }
 
 // obstacles describes all that makes a vote useless.
-func (e electorate) obstacles() []string {
+func (e voterSet) obstacles() []string {
 	all, _ := e.brokenLinks()
 	for _, v := range e.voters {
 		if v.cannotStore {
@@ -139,9 +139,9 @@ func (e electorate) obstacles() []string {
 	return all
 }
 
-// strandsVotes is the harm of losing this node while the other nodes could not use their votes.
-func (v *volume) strandsVotes(r *control.Resource) []Harm {
-	e := electorateOf(r, v)
+// harmOfUnusableVotes is the harm of losing this node while the other nodes could not use their votes.
+func (v *volume) harmOfUnusableVotes(r *control.Resource) []Harm {
+	e := votersOf(r, v)
 	if !e.isFatal(0) {
 		return nil
 	}
@@ -154,7 +154,7 @@ func (v *volume) strandsVotes(r *control.Resource) []Harm {
 }
 
 // brokenPeerLinks judges the links between the peers. The other obstacles have findings of their own.
-func (j *judge) brokenPeerLinks(v *volume, e electorate, fatal []string) {
+func (j *checker) brokenPeerLinks(v *volume, e voterSet, fatal []string) {
 	links, servers := e.brokenLinks()
 	if len(servers) == 0 || len(fatal) == 0 {
 		return

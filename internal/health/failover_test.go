@@ -32,18 +32,18 @@ func TestVotesCountOnlyIfTheyCouldBeUsed(t *testing.T) {
 			for primary := range 2 {
 				s := newScene(3)
 				s.gamma.Net.Witness, s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = "far:7788", genl.Diskless, false
-				s.beta.Facts = genl.ConnectionFacts{TellsOfVote: true, Reaches: all}
+				s.beta.Facts = genl.ConnectionFacts{ReportsVote: true, Reaches: all}
 				s.gamma.Facts = s.beta.Facts
 				*[]*genl.Role{&s.Info.Role, &s.beta.Info.Role}[primary] = genl.RolePrimary
 				c.change(s)
 
-				if got := strings.Join(electorateOf(s.Resource, volumeOf(s.Resource, s.disk)).fatalLosses(), ", "); got != want {
+				if got := strings.Join(votersOf(s.Resource, volumeOf(s.Resource, s.disk)).fatalLosses(), ", "); got != want {
 					t.Errorf("Primary %d: the fatal losses are %q, want %q", primary, got, want)
 				}
 				if harms := MayStop(s.Resource); (len(harms) > 0) != strings.Contains(want, thisNode) {
 					t.Errorf("Primary %d: may-stop has %v", primary, harms)
 				}
-				report := s.judge()
+				report := s.checker()
 				notes, text := strings.Join(report.Notes, " "), ""
 				for _, f := range report.Findings {
 					text += " " + f.Reason + " " + f.Next
@@ -60,9 +60,9 @@ func TestVotesCountOnlyIfTheyCouldBeUsed(t *testing.T) {
 func TestPrimaryThatCannotStoreSaysThatIOCanStop(t *testing.T) {
 	for present, want := range map[uint32]bool{2: true, 3: false} {
 		s := newScene(3)
-		s.Info.Role, s.Facts.VotesUnwritable, s.disk.Stats.Promise = genl.RolePrimary, "it is read-only", promiseOfRecord
+		s.Info.Role, s.Facts.VotesUnwritable, s.disk.Stats.Guarantee = genl.RolePrimary, "it is read-only", promiseOfRecord
 		s.disk.Facts.Votes, s.disk.Facts.VotesPresent = 3, present
-		if all := s.judge().Findings; len(all) == 0 || strings.Contains(all[0].Risk, "can stop at any moment") != want {
+		if all := s.checker().Findings; len(all) == 0 || strings.Contains(all[0].Risk, "can stop at any moment") != want {
 			t.Errorf("with %d votes: %+v", present, all)
 		}
 	}
@@ -102,23 +102,23 @@ func TestWithoutARecordOnlyDisksHaveToStore(t *testing.T) {
 		}, "", false},
 		{"quorum is off", func(s scene) {
 			full(s)
-			s.Opts.Quorum, s.disk.Stats.Promise, s.gamma.Facts.CannotStoreVote = genl.QuorumOff, "none", true
+			s.Opts.Quorum, s.disk.Stats.Guarantee, s.gamma.Facts.CannotStoreVote = genl.QuorumOff, "none", true
 		}, "", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, quorum := range []int32{genl.QuorumMajority, 2} {
 				s := newScene(3)
-				s.Opts.Quorum, s.disk.Stats.Promise, s.beta.Info.Role = quorum, "drbd", genl.RolePrimary
+				s.Opts.Quorum, s.disk.Stats.Guarantee, s.beta.Info.Role = quorum, "drbd", genl.RolePrimary
 				s.beta.Net.WireProtocol = genl.ProtocolA // So the options ask for no record.
 				c.change(s)
 
-				if got := strings.Join(electorateOf(s.Resource, volumeOf(s.Resource, s.disk)).fatalLosses(), ", "); got != c.fatal {
+				if got := strings.Join(votersOf(s.Resource, volumeOf(s.Resource, s.disk)).fatalLosses(), ", "); got != c.fatal {
 					t.Errorf("quorum %d: the fatal losses are %q, want %q", quorum, got, c.fatal)
 				}
 				if harms := MayStop(s.Resource); (len(harms) > 0) != strings.Contains(c.fatal, thisNode) {
 					t.Errorf("quorum %d: may-stop has %v", quorum, harms)
 				}
-				findings := s.judge().Findings
+				findings := s.checker().Findings
 				if slices.ContainsFunc(findings, func(f Finding) bool { return f.Kind == VotesUnwritable }) != c.warns {
 					t.Errorf("quorum %d: health has %+v", quorum, findings)
 				}

@@ -11,7 +11,7 @@ import (
 
 const riskOfDamagedFile = "What the file has said is lost. If nobody has edited it, the disk or the memory of this node may be failing."
 
-func (j *judge) damagedFiles() {
+func (j *checker) damagedFiles() {
 	for _, err := range j.DamagedFiles {
 		if e, isRefused := errors.AsType[*stored.Error](err); isRefused {
 			f := Finding{Kind: DamagedFile, Level: Warning, Reason: sentence(fmt.Sprintf("The file %s cannot be used: %v", e.Path, e.Why)),

@@ -89,10 +89,10 @@ type Finding struct {
 	Commands []Command `json:"commands"`
 	// Consequences are the kinds of the findings that were left out, because this one explains them.
 	Consequences []Kind `json:"consequences,omitempty"`
-	// Mending is true if the finding goes away by itself.
-	Mending bool `json:"mending"`
-	// Lately is true if the finding tells of the last minutes, and its cause may be over.
-	Lately bool `json:"lately,omitempty"`
+	// SelfHealing is true if the finding goes away by itself.
+	SelfHealing bool `json:"mending"`
+	// IsRecent is true if the finding tells of the last minutes, and its cause may be over.
+	IsRecent bool `json:"lately,omitempty"`
 	// OfScrub is true if the finding tells what the last scrub has left. All connected nodes have the same one.
 	OfScrub bool `json:"of-scrub,omitempty"`
 

@@ -36,16 +36,16 @@ func leaving(r *control.Resource, inOrder bool) (all []Harm) {
 		v := volumeOf(r, &r.Devices[i])
 		harms := append(v.takesOnlyCopy(""), v.takesQuorum(r, inOrder)...)
 		if len(harms) == 0 && !inOrder {
-			harms = append(v.strandsVotes(r), v.hidesPrimary(r)...)
+			harms = append(v.harmOfUnusableVotes(r), v.harmOfHiddenPrimary(r)...)
 		}
 		all = append(all, harms...)
 	}
 	return all
 }
 
-// hidesPrimary is the harm that cannot be ruled out while the Primary is known only through other nodes. When this node leaves
+// harmOfHiddenPrimary is the harm that cannot be ruled out while the Primary is known only through other nodes. When this node leaves
 // them, the Primary may have to change the record, and only the nodes that it reaches know whether it could store that.
-func (v *volume) hidesPrimary(r *control.Resource) []Harm {
+func (v *volume) harmOfHiddenPrimary(r *control.Resource) []Harm {
 	hidden := v.names(func(p peer) bool { return !p.connected() && p.conn.Facts.LastRole == genl.RolePrimary })
 	isSeen := r.Info.Role == genl.RolePrimary || slices.ContainsFunc(v.peers, peer.primary)
 	if isSeen || len(hidden) == 0 || !HasPromise(v.Device) || !slices.ContainsFunc(v.peers, peer.followsPrimary) {
@@ -178,7 +178,7 @@ func HarmOfDisconnect(r *control.Resource, ids []uint32, force bool) (all []Harm
 		cutOff := v.names(func(p peer) bool { return goes(p) && p.primary() && !p.good() })
 		// A peer with a disk that agrees to leave a Primary becomes Outdated, and its vote is not missed
 		// unless another node is away without such an agreement.
-		excused := !force && len(v.awayDisks()) == 0 && !slices.ContainsFunc(v.peers, func(p peer) bool { return goes(p) && p.client() })
+		isExcluded := !force && len(v.awayDisks()) == 0 && !slices.ContainsFunc(v.peers, func(p peer) bool { return goes(p) && p.client() })
 		decisive := v.names(func(p peer) bool { return goes(p) && p.Facts.Decisive })
 		// The core says what the loss of a single peer would do, and nothing about several at once.
 		alone := v.Facts.Votes != 0 && v.Info.HasQuorum && len(v.names(goes)) > 1 && !slices.ContainsFunc(v.peers, stays) && !v.wouldKeepQuorumAlone(r)
@@ -187,7 +187,7 @@ func HarmOfDisconnect(r *control.Resource, ids []uint32, force bool) (all []Harm
 			harm("This node is Primary and reads %s from %s. I/O here would stop.", v.target(), prose.List(v.goodPeers(), "and"))
 		case v.good() && len(v.goodPeers()) == 0 && len(cutOff) > 0:
 			harm("This node has the only good copy of %s that is in reach. I/O on %s would stop.", v.target(), prose.List(cutOff, "and"))
-		case primary && !excused && (len(decisive) > 0 || alone):
+		case primary && !isExcluded && (len(decisive) > 0 || alone):
 			harm("This node is Primary and would lose quorum for %s. I/O here would stop.", v.target())
 		case slices.ContainsFunc(v.peers, func(p peer) bool { return goes(p) && p.primary() }):
 			all = append(all, v.takesQuorum(r, !force)...)

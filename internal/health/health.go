@@ -50,9 +50,9 @@ func (l *Level) UnmarshalText(text []byte) error {
 
 // How long something may take before it is reported.
 const (
-	RequestPatience = 3 * time.Second  // A request that waits for so long is a warning.
-	RequestLimit    = 10 * time.Second // A request that waits for so long is critical.
-	ResyncPatience  = 10 * time.Second // A resync that does not move for so long stands still.
+	RequestWarnAfter     = 3 * time.Second  // A request that waits for so long is a warning.
+	RequestCriticalAfter = 10 * time.Second // A request that waits for so long is critical.
+	ResyncStallAfter     = 10 * time.Second // A resync that does not move for so long stands still.
 )
 
 // A Report is the judgement of one resource, as this node sees it.
@@ -114,14 +114,14 @@ type Context struct {
 	DamagedSnapshots []string
 	// Repositories has what this node has last found wrong with each repository of the resource, by its place.
 	Repositories map[string]farcopy.Findings
-	// NewStart is what "init --from" has left off.
-	NewStart NewStart
+	// PendingSetup is what "init --from" has left off.
+	PendingSetup PendingSetup
 	// Rescued is what the resyncs after crashes have saved on this node, the newest first.
 	Rescued []rescued.Summary
 }
 
-// judge collects the findings of one resource.
-type judge struct {
+// checker collects the findings of one resource.
+type checker struct {
 	Context
 	r        *control.Resource
 	volumes  []*volume
@@ -133,10 +133,10 @@ type judge struct {
 // thisNode stands for the name of this node in sentences, and in commands if the name is not known.
 const thisNode = "this node"
 
-// Judge judges a resource.
-func Judge(r *control.Resource, in Context) Report {
+// Evaluate judges a resource.
+func Evaluate(r *control.Resource, in Context) Report {
 	in.Node = cmp.Or(in.Node, thisNode)
-	j := &judge{Context: in, r: r, log: logbook.Decode(r.Facts.Logged), scrubbed: r.Scrubs(),
+	j := &checker{Context: in, r: r, log: logbook.Decode(r.Facts.Logged), scrubbed: r.Scrubs(),
 		report: Report{Name: r.Name, Role: r.Info.Role.String(), Volumes: []Volume{}, Notes: []string{}, Symptoms: map[Kind]Level{}}}
 	for i := range r.Devices {
 		j.volumes = append(j.volumes, volumeOf(r, &r.Devices[i]))
@@ -164,7 +164,7 @@ func Judge(r *control.Resource, in Context) Report {
 	j.configuration()
 	j.promoter()
 	j.backup()
-	j.newStart()
+	j.pendingSetup()
 	j.damagedFiles()
 	j.logged()
 	j.removedNodes()
@@ -187,7 +187,7 @@ func Down(node, name string, level Level) Report {
 
 // NeedsAdministrator reports whether a finding will not go away by itself.
 func (r *Report) NeedsAdministrator() bool {
-	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return !f.Mending })
+	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return !f.SelfHealing })
 }
 
 const (
@@ -195,31 +195,31 @@ const (
 	nextNothing  = "Nothing needs to be done."
 )
 
-func (j *judge) add(f Finding) {
-	j.spareWitness(&f)
+func (j *checker) add(f Finding) {
+	j.dropWitnessCommands(&f)
 	j.report.Findings = append(j.report.Findings, f)
 	j.symptom(f.Kind, f.Level)
 }
 
-func (j *judge) symptom(kind Kind, level Level) {
+func (j *checker) symptom(kind Kind, level Level) {
 	j.report.Symptoms[kind] = max(j.report.Symptoms[kind], level)
 }
 
 // adm is a command of urbdadm on this node.
-func (j *judge) adm(args ...string) Command { return Adm(j.Node, args...) }
+func (j *checker) adm(args ...string) Command { return Adm(j.Node, args...) }
 
 // askOn is the command that gets a node's own judgement.
-func (j *judge) askOn(node string) Command { return Adm(node, "health", j.r.Name) }
+func (j *checker) askOn(node string) Command { return Adm(node, "health", j.r.Name) }
 
-func (j *judge) dmesg() Command { return Command{j.Node, []string{"dmesg"}} }
+func (j *checker) dmesg() Command { return Command{j.Node, []string{"dmesg"}} }
 
-func (j *judge) journal() Command { return Command{j.Node, []string{"journalctl", "-u", "urbd"}} }
+func (j *checker) journal() Command { return Command{j.Node, []string{"journalctl", "-u", "urbd"}} }
 
-func (j *judge) note(format string, args ...any) {
+func (j *checker) note(format string, args ...any) {
 	j.report.Notes = append(j.report.Notes, fmt.Sprintf(format, args...))
 }
 
-func (j *judge) state() string {
+func (j *checker) state() string {
 	text := fmt.Sprintf("This node is %v", j.r.Info.Role)
 	if primaries := primaryPeers(j.r); len(primaries) > 0 {
 		text += fmt.Sprintf(", and %s Primary", are(primaries))

@@ -38,7 +38,7 @@ func newScene(nodes int) scene {
 	s := scene{Resource: r, disk: &r.Devices[0], beta: &r.Connections[0], gamma: &r.Connections[nodes-2]}
 	s.onBeta, s.onGamma = &s.beta.PeerDevices[0], &s.gamma.PeerDevices[0]
 	if nodes == 3 {
-		r.Opts.Quorum, s.disk.Stats.Promise = genl.QuorumMajority, promiseOfRecord
+		r.Opts.Quorum, s.disk.Stats.Guarantee = genl.QuorumMajority, promiseOfRecord
 		s.disk.Facts = genl.DeviceFacts{Votes: 3, VotesPresent: 3, OthersSurviveLoss: true, OthersSurviveDown: true}
 	}
 	return s
@@ -63,11 +63,11 @@ func (s scene) resync() {
 	s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 360 * mib, RSTotal: 512 * mib, RSDt1Ms: 1000, RSDb1Sectors: 2 * mib}
 }
 
-func (s scene) judge() Report {
-	return Judge(s.Resource, Context{Node: "alpha", PeerDisk: func(string, string, uint32) string { return "/dev/sdb" }})
+func (s scene) checker() Report {
+	return Evaluate(s.Resource, Context{Node: "alpha", PeerDisk: func(string, string, uint32) string { return "/dev/sdb" }})
 }
 
-func TestJudge(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		nodes  int
@@ -138,25 +138,25 @@ func TestJudge(t *testing.T) {
 			s.beta.Net.LoadBalancePaths, s.beta.Paths = true, []control.PathState{{Established: true}, {}}
 		}, Warning, "path-down", nil},
 		{"a tie-breaker does not store its vote", 3, func(s scene) {
-			s.disk.Stats.Promise, s.disk.Facts.RequestWaitsMs, s.onGamma.Facts.SilentMs = "urbd", 4000, 4000
+			s.disk.Stats.Guarantee, s.disk.Facts.RequestWaitsMs, s.onGamma.Facts.SilentMs = "urbd", 4000, 4000
 			s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = genl.Diskless, false
 		}, Warning, "io-waits", []string{"for gamma's folder of votes"}},
 		{"a peer with a disk owes no write", 3, func(s scene) {
-			s.disk.Stats.Promise, s.disk.Facts.RequestWaitsMs, s.onGamma.Facts.SilentMs = "urbd", 4000, 4000
+			s.disk.Stats.Guarantee, s.disk.Facts.RequestWaitsMs, s.onGamma.Facts.SilentMs = "urbd", 4000, 4000
 		}, Warning, "io-waits", []string{"for gamma's disk /dev/sdb or its folder of votes"}},
 		{"the old Primary is back with another secret", 3, func(s scene) {
 			lose(s.gamma, genl.StandAlone, state.CauseAuthentication)
 			s.Info.Role, s.gamma.Facts.LastRole = genl.RolePrimary, genl.RolePrimary
 		}, Warning, "not-connected", []string{"Make shared-secret"}},
-		{"a stranger", 2, func(s scene) { lose(s.beta, genl.Connecting, state.CauseStranger) }, Warning, "not-connected", []string{"urbdadm accept-peer r0:beta"}},
-		{"a kernel without a secret", 2, func(s scene) { s.beta.Facts.TakesAnybody, s.beta.Facts.IsKernel = true, true }, Warning, "weak-secret", []string{"is not set", "cram-hmac-alg"}},
-		{"an open door", 2, func(s scene) { s.beta.Facts.TakesAnybody, s.beta.Facts.IsAccepted = true, true }, Warning, "weak-secret", []string{"since accept-peer"}},
+		{"a stranger", 2, func(s scene) { lose(s.beta, genl.Connecting, state.CauseWrongPeerKey) }, Warning, "not-connected", []string{"urbdadm accept-peer r0:beta"}},
+		{"a kernel without a secret", 2, func(s scene) { s.beta.Facts.AcceptsAnyPeer, s.beta.Facts.IsKernel = true, true }, Warning, "weak-secret", []string{"is not set", "cram-hmac-alg"}},
+		{"an open door", 2, func(s scene) { s.beta.Facts.AcceptsAnyPeer, s.beta.Facts.IsAccepted = true, true }, Warning, "weak-secret", []string{"since accept-peer"}},
 		{"keys only in memory", 2, func(s scene) { s.Facts.KeysUnstored = "disk full" }, Warning, "damaged-file", []string{"disk full", "Before the next reboot"}},
 		{"a short secret", 2, func(s scene) { s.beta.Facts.SecretIsGuessable = true }, Warning, "weak-secret", []string{"easy to guess"}},
 		{"an error was logged", 2, func(s scene) { s.Facts.Logged = `{"text":"journal: no space","count":2,"counts":true}` }, Warning, "logged-error", []string{"no space", "2 times"}},
 		{"a split brain stays the reason", 2, func(s scene) {
 			lose(s.beta, genl.Connecting, state.CauseNobodyListens)
-			s.beta.Facts.SplitBrainSince, s.beta.Facts.ApartSince, s.beta.Facts.LastRole = 2000, 1000, genl.RolePrimary
+			s.beta.Facts.SplitBrainSince, s.beta.Facts.DisconnectedSince, s.beta.Facts.LastRole = 2000, 1000, genl.RolePrimary
 			s.onBeta.Stats.OutOfSync, s.onBeta.Facts.PeerChanged = 3*mib, 20*mib
 		}, Critical, "split-brain", []string{"apart since " + prose.Date(uint64(1000)), "Here 3 MiB", "beta had changed 20 MiB and was Primary", "run on alpha: 'urbdadm split-brain r0 --keep beta'"}},
 		{"a blank disk, and the peer is away", 2, func(s scene) { s.blank(); lose(s.beta, genl.StandAlone, state.CauseOwnDiskTooSmall) }, Critical, "not-connected",
@@ -167,9 +167,9 @@ func TestJudge(t *testing.T) {
 			s.onBeta.Facts.NoSlot, s.disk.Facts.Slots = true, 1
 		}, Warning, "no-bitmap-slot", []string{"add-slots r0 --max-peers=2"}},
 		{"a limited resync", 2, func(s scene) { s.resync(); s.onBeta.Conf.CMaxRate = 2048 }, Warning, "resync", []string{"about 3 minutes", "limited by c-max-rate, which is 2 MiB/s"}},
-		{"a resync gives way", 2, func(s scene) { s.resync(); s.onBeta.Facts.Yielding = true }, Warning, "resync", []string{"c-min-rate"}},
-		{"a resync waits for the peer", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs = 15000 }, Warning, "resync-stalled", []string{"no progress for 15 s: it waits for beta's disk /dev/sdb"}},
-		{"a resync waits for our disk", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs, s.disk.Facts.DiskWaitsMs = 15000, 15000 }, Critical, "io-waits",
+		{"a resync gives way", 2, func(s scene) { s.resync(); s.onBeta.Facts.IsThrottled = true }, Warning, "resync", []string{"c-min-rate"}},
+		{"a resync waits for the peer", 2, func(s scene) { s.resync(); s.onBeta.Facts.StalledMs = 15000 }, Warning, "resync-stalled", []string{"no progress for 15 s: it waits for beta's disk /dev/sdb"}},
+		{"a resync waits for our disk", 2, func(s scene) { s.resync(); s.onBeta.Facts.StalledMs, s.disk.Facts.DiskWaitsMs = 15000, 15000 }, Critical, "io-waits",
 			[]string{"for this node's disk /dev/sda", "Do not detach"}},
 		{"a paused resync", 2, func(s scene) { s.resync(); s.onBeta.Info.ReplState, s.onBeta.Info.SuspUser = genl.PausedSyncS, 1 }, Warning, "resync-paused", []string{"urbdadm resume-sync r0:beta/0"}},
 		{"being resynced", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.SyncTarget }, Warning, "resync", []string{"beta has the only good copy"}},
@@ -208,7 +208,7 @@ func TestJudge(t *testing.T) {
 			s.disk.Info.HasQuorum, s.disk.Facts.VoteLost, s.onBeta.Facts.VoteLost = false, true, true
 		}, Critical, "no-quorum", []string{"Nobody knows which disk was written last", "urbdadm primary --force r0"}},
 		{"the last current disk was taken away", 2, func(s scene) {
-			s.disk.Stats.Promise, s.disk.Stats.CurrentUUID = "urbd", 0x1230
+			s.disk.Stats.Guarantee, s.disk.Stats.CurrentUUID = "urbd", 0x1230
 			s.disk.Info.DiskState, s.onBeta.Info.DiskState = genl.Outdated, genl.Outdated
 		}, Critical, "no-good-data", []string{"configure it again and attach it"}},
 		{"a Secondary is cut off", 3, func(s scene) {
@@ -233,7 +233,7 @@ func TestJudge(t *testing.T) {
 	} {
 		s := newScene(c.nodes)
 		c.change(s)
-		report := s.judge()
+		report := s.checker()
 		var kinds []string
 		for _, f := range report.Findings {
 			kinds = append(kinds, string(f.Kind))
@@ -255,7 +255,7 @@ func TestHealthyOnlyWithAllCopies(t *testing.T) {
 				s := newScene(2)
 				ours, theirs := genl.Disk(disks/10), genl.Disk(disks%10)
 				s.beta.Info.State, s.disk.Info.DiskState, s.onBeta.Info = conn, ours, genl.PeerDeviceInfo{ReplState: repl, DiskState: theirs}
-				report := s.judge()
+				report := s.checker()
 				well := conn == genl.Connected && ours == genl.UpToDate && theirs == genl.UpToDate && (repl == genl.Established || repl.Verifying())
 				incomplete := slices.ContainsFunc(report.Findings, func(f Finding) bool {
 					return f.Reason == "" || f.Doing == "" || f.Risk == "" || f.Next == "" || f.Commands == nil

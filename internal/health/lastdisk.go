@@ -12,9 +12,9 @@ import (
 
 // This file names the way out for a node whose disk may be the last one.
 
-// forcingThisNode says how this node can serve without the disks that are away. It returns "" if no disk is away, if
+// forceAdvice says how this node can serve without the disks that are away. It returns "" if no disk is away, if
 // another Primary is known to be alive, or if this node has no data or a peer has better ones.
-func (j *judge) forcingThisNode() string {
+func (j *checker) forceAdvice() string {
 	isWhole := func(v *volume) bool { return v.Info.DiskState >= genl.Outdated }
 	isBest := func(v *volume) bool {
 		if isWhole(v) {

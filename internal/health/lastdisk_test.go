@@ -60,7 +60,7 @@ func TestTheLastDiskHasAWayOut(t *testing.T) {
 		for _, service := range []*Service{nil, {Mode: servicefile.Run, Status: &servicefile.Status{Phase: servicefile.Standby}}} {
 			s := lastDisk(c.disk)
 			c.change(s)
-			got := adviceOf(Judge(s.Resource, Context{Node: "alpha", Service: service}))
+			got := adviceOf(Evaluate(s.Resource, Context{Node: "alpha", Service: service}))
 			if !strings.Contains(got, c.want) || strings.Count(got, "primary --force") != count(c.want != "") ||
 				strings.Contains(got, "The service then starts here") != (service != nil && c.want == force) {
 				t.Errorf("%s, with the service %v:\n%s", name, service, got)
@@ -70,8 +70,8 @@ func TestTheLastDiskHasAWayOut(t *testing.T) {
 }
 
 func TestTheWayOutNamesANewerBackup(t *testing.T) {
-	backup := &farcopy.Backup{Folder: "/backup", IsAtWork: true, Status: farcopy.Status{Ahead: "7"}}
-	if got := adviceOf(Judge(lastDisk(genl.Outdated).Resource, Context{Node: "alpha", Backup: backup})); !strings.Contains(got, "urbdadm restore /backup r0 --state 7") {
+	backup := &farcopy.Backup{Folder: "/backup", IsRunning: true, Status: farcopy.Status{Ahead: "7"}}
+	if got := adviceOf(Evaluate(lastDisk(genl.Outdated).Resource, Context{Node: "alpha", Backup: backup})); !strings.Contains(got, "urbdadm restore /backup r0 --state 7") {
 		t.Error(got)
 	}
 }
@@ -79,7 +79,7 @@ func TestTheWayOutNamesANewerBackup(t *testing.T) {
 func TestNoForceBeforeTheServiceHasStopped(t *testing.T) {
 	s, service := lastDisk(genl.UpToDate), &Service{Mode: servicefile.Run, Status: &servicefile.Status{Phase: servicefile.Running}}
 	s.Info.Role = genl.RolePrimary
-	if got := adviceOf(Judge(s.Resource, Context{Node: "alpha", Service: service})); strings.Contains(got, "--force") {
+	if got := adviceOf(Evaluate(s.Resource, Context{Node: "alpha", Service: service})); strings.Contains(got, "--force") {
 		t.Error(got)
 	}
 }
@@ -88,7 +88,7 @@ func TestANodeThatIsRefusedKnowsItsCommand(t *testing.T) {
 	s := lastDisk(genl.UpToDate)
 	lose(s.beta, genl.Connecting, state.CauseUnknownToPeer)
 	lose(s.gamma, genl.Connecting, state.CauseUnknownToPeer)
-	if got := adviceOf(s.judge()); !strings.Contains(got, "run 'urbdadm accept-peer r0:alpha' on beta and gamma") || strings.Contains(got, "--force") {
+	if got := adviceOf(s.checker()); !strings.Contains(got, "run 'urbdadm accept-peer r0:alpha' on beta and gamma") || strings.Contains(got, "--force") {
 		t.Error(got)
 	}
 	if got := NextStepFor("r0", s.beta); !strings.Contains(got, "accept-peer r0:NODE'") {
@@ -104,7 +104,7 @@ func TestTheAddressOfAPeerIsNoStranger(t *testing.T) {
 		s.beta.Paths = make([]control.PathState, 1)
 		s.beta.Paths[0].PeerAddr.AddrPort = netip.MustParseAddrPort("10.0.0.2:7789")
 		s.Facts.Logged = `{"topic":"stranger","from":"` + from + `","count":1}`
-		if report := s.judge(); strings.Contains(report.Findings[0].Reason, from) != want || len(report.Logged) != count(want) {
+		if report := s.checker(); strings.Contains(report.Findings[0].Reason, from) != want || len(report.Logged) != count(want) {
 			t.Errorf("%s: %+v", from, report)
 		}
 	}

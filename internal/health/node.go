@@ -26,8 +26,8 @@ func (n *NodeReport) AddProblem(level Level, text string, commands ...Command) {
 	n.Level, n.Problems, n.Commands = max(n.Level, level), append(n.Problems, text), append(n.Commands, commands...)
 }
 
-// SumUp sorts the resources with the worst first, and sets the level and the summary.
-func (n *NodeReport) SumUp() {
+// Summarize sorts the resources with the worst first, and sets the level and the summary.
+func (n *NodeReport) Summarize() {
 	slices.SortFunc(n.Resources, func(a, b Report) int {
 		return cmp.Or(cmp.Compare(b.Level, a.Level), cmp.Compare(a.Name, b.Name))
 	})

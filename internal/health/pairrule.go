@@ -9,7 +9,7 @@ import (
 // This file explains a resource without quorum, whose nodes are promoted by the pair's rule.
 
 // pairRule says beforehand that such a resource does not fail over by itself, and why a larger one has no quorum.
-func (j *judge) pairRule() {
+func (j *checker) pairRule() {
 	lacksDisks := func(v *volume) bool { return v.copies() < 2 }
 	if !j.r.ObeysPairRule() || len(j.r.Connections) == 0 || j.allVolumes(lacksDisks) {
 		return
@@ -24,7 +24,7 @@ func (j *judge) pairRule() {
 }
 
 // adviseForcedTakeOver completes the finding of a lost Primary that only --force can replace. It reports whether that is so.
-func (j *judge) adviseForcedTakeOver(f *Finding, lost string) bool {
+func (j *checker) adviseForcedTakeOver(f *Finding, lost string) bool {
 	if !j.r.ObeysPairRule() || j.r.Facts.MayPromote || !j.allVolumes((*volume).good) {
 		return false
 	}

@@ -2,20 +2,20 @@ package health
 
 // This file judges what "urbdadm init --from" has left off.
 
-// NewStart says what a resource that has started anew from a backup still lacks on this node. Nobody has set that up since,
+// PendingSetup says what a resource that has started anew from a backup still lacks on this node. Nobody has set that up since,
 // or has said to do without it.
-type NewStart struct {
+type PendingSetup struct {
 	LacksBackup, LacksMessages bool
 }
 
-func (j *judge) newStart() {
+func (j *checker) pendingSetup() {
 	const began = "The resource has started anew from a backup, and "
-	if j.NewStart.LacksBackup {
+	if j.PendingSetup.LacksBackup {
 		f := Finding{Kind: BackupOff, Level: Warning, Reason: began + "its repeated backup is off.", Doing: doingNothing, Risk: "What is written here is in no backup."}
 		f.Advise("Start it with 'urbdadm backup " + j.r.Name + " DESTINATION --every PERIOD'. 'urbdadm backup " + j.r.Name + " --every off' says that you do without it.")
 		j.add(f)
 	}
-	if j.NewStart.LacksMessages {
+	if j.PendingSetup.LacksMessages {
 		f := Finding{Kind: MessagesOff, Level: Warning, Reason: began + "the messages are off, because a backup does not have their settings.", Doing: doingNothing,
 			Risk: "Nobody is told of a fault."}
 		f.Advise("Start them with 'urbdadm notify --mail ADDRESS' or --url-file. 'urbdadm notify off' says that you do without them.")

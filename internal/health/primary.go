@@ -27,17 +27,17 @@ func primaryPeers(r *control.Resource) (names []string) {
 }
 
 // allVolumes reports whether the resource has volumes, and all of them fit.
-func (j *judge) allVolumes(fit func(*volume) bool) bool {
+func (j *checker) allVolumes(fit func(*volume) bool) bool {
 	return len(j.volumes) > 0 && !slices.ContainsFunc(j.volumes, func(v *volume) bool { return !fit(v) })
 }
 
 // hasExclusiveQuorum reports whether this node has a quorum that the nodes out of reach cannot have too.
-func (j *judge) hasExclusiveQuorum() bool {
+func (j *checker) hasExclusiveQuorum() bool {
 	return j.allVolumes(func(v *volume) bool { return v.Info.HasQuorum && v.isGuardedByQuorum(j.r, false) })
 }
 
 // rightfulPrimary names the Primary in reach if quorum proves that no node out of reach can be one too.
-func (j *judge) rightfulPrimary() string {
+func (j *checker) rightfulPrimary() string {
 	switch {
 	case !j.hasExclusiveQuorum():
 	case j.r.Info.Role == genl.RolePrimary && !isReplaced(j.r):
@@ -53,7 +53,7 @@ func (j *judge) rightfulPrimary() string {
 const riskOfGivingWay = "The requests that wait there fail. No answered write is lost."
 
 // replacedHere is the finding of a Primary that knows that another node has been promoted.
-func (j *judge) replacedHere() {
+func (j *checker) replacedHere() {
 	if !isReplaced(j.r) {
 		return
 	}
@@ -73,7 +73,7 @@ func (j *judge) replacedHere() {
 }
 
 // isOldPrimary reports whether a peer was refused as a Primary, and has no right to that role.
-func (j *judge) isOldPrimary(c *control.Connection) bool {
+func (j *checker) isOldPrimary(c *control.Connection) bool {
 	// A third node is only told that the connection is given up.
 	_, hasOtherReason := remedyFor(c)
 	wasPrimary := c.Facts.MetAsPrimary || isStandAlone(c) && c.Facts.LastRole == genl.RolePrimary
@@ -82,7 +82,7 @@ func (j *judge) isOldPrimary(c *control.Connection) bool {
 	return wasRefused && j.rightfulPrimary() != ""
 }
 
-func (j *judge) oldPrimary(c *control.Connection) {
+func (j *checker) oldPrimary(c *control.Connection) {
 	name := c.Net.Name
 	f := Finding{Kind: ReplacedPrimary, Level: Warning, Peer: name, Doing: "The daemon refuses a second Primary.", Risk: j.riskWithout(c),
 		Reason: fmt.Sprintf("%s was still Primary when it was last heard, although %s has been promoted in its place.", name, j.rightfulPrimary())}
@@ -96,7 +96,7 @@ func (j *judge) oldPrimary(c *control.Connection) {
 }
 
 // addLostPrimary adds to the finding of an absent peer that was Primary who serves now, and whether to take over.
-func (j *judge) addLostPrimary(f *Finding, name string) {
+func (j *checker) addLostPrimary(f *Finding, name string) {
 	if j.r.Info.Role == genl.RolePrimary || len(primaryPeers(j.r)) > 0 || len(j.volumes) == 0 {
 		return
 	}
@@ -138,7 +138,7 @@ func (j *judge) addLostPrimary(f *Finding, name string) {
 }
 
 // successor names the node to promote: this one, unless it has no good disk and a peer has.
-func (j *judge) successor() string {
+func (j *checker) successor() string {
 	if v := j.volumes[0]; !v.good() && len(v.goodPeers()) > 0 {
 		return v.goodPeers()[0]
 	}

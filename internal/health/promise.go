@@ -19,7 +19,7 @@ const (
 )
 
 // HasPromise reports whether a volume has a record.
-func HasPromise(d *control.Device) bool { return d.Stats.Promise == promiseOfRecord }
+func HasPromise(d *control.Device) bool { return d.Stats.Guarantee == promiseOfRecord }
 
 // IsPromiseWanted reports whether the options of this node, or those of a connected peer, ask for the promise.
 func IsPromiseWanted(r *control.Resource, d *control.Device) bool {
@@ -36,8 +36,8 @@ func (p peer) wantsRecord() bool { return p.connected() && p.Facts.WantsRecord }
 
 const withoutPromise = "Only DRBD's promise holds: after several failures in a row, a node may be promoted that lacks answered writes."
 
-func (j *judge) promise(v *volume) {
-	if HasPromise(v.Device) || v.Stats.Promise == "" { // It is empty while no engine has the volume.
+func (j *checker) promise(v *volume) {
+	if HasPromise(v.Device) || v.Stats.Guarantee == "" { // It is empty while no engine has the volume.
 		return
 	}
 	f := v.finding(NoPromise, Warning, "")
@@ -62,7 +62,7 @@ func (j *judge) promise(v *volume) {
 }
 
 // adviseTowardPromise says what to do on a node whose own options ask for the promise.
-func (j *judge) adviseTowardPromise(v *volume, f *Finding) {
+func (j *checker) adviseTowardPromise(v *volume, f *Finding) {
 	unwilling := v.names(func(p peer) bool { return p.connected() && !p.wantsRecord() && !j.isWitness(p.name()) })
 	f.causes = []cause{ofKind(VotesUnwritable)}
 	switch primaries := len(primaryPeers(j.r)) + count(j.r.Info.Role == genl.RolePrimary); {
@@ -83,16 +83,16 @@ func (j *judge) adviseTowardPromise(v *volume, f *Finding) {
 // needsStore reports whether a node's vote helps only while its folder can be written. Under a record each node stores its
 // vote there. Without a record, each node with a disk stores the newest generation.
 func (v *volume) needsStore(isClient bool) bool {
-	return HasPromise(v.Device) || v.Stats.Promise == promiseOfDRBD && !isClient
+	return HasPromise(v.Device) || v.Stats.Guarantee == promiseOfDRBD && !isClient
 }
 
 // hasOrAsksForPromise reports whether a volume has the promise, or this node's options ask for it.
-func (j *judge) hasOrAsksForPromise() bool {
+func (j *checker) hasOrAsksForPromise() bool {
 	return asksForPromise(j.r) || slices.ContainsFunc(j.r.Devices, func(d control.Device) bool { return HasPromise(&d) })
 }
 
 // needsVotes reports whether the resource has any use for this node's folder of votes.
-func (j *judge) needsVotes() bool {
+func (j *checker) needsVotes() bool {
 	return asksForPromise(j.r) || slices.ContainsFunc(j.r.Devices, func(d control.Device) bool {
 		v := volumeOf(j.r, &d)
 		return v.needsStore(v.client())
@@ -100,7 +100,7 @@ func (j *judge) needsVotes() bool {
 }
 
 // voteFolder judges the place of the votes.
-func (j *judge) voteFolder() {
+func (j *checker) voteFolder() {
 	if !j.needsVotes() {
 		return
 	}

@@ -10,16 +10,16 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-func TestPromiseIsJudgedWhereItIsWanted(t *testing.T) {
+func TestPromiseIsCheckedWhereItIsWanted(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		change     func(scene)
 		configured bool
 		says       string // It is empty if all is well.
 	}{
-		{"it holds", func(s scene) { s.disk.Stats.Promise = "urbd" }, true, ""},
+		{"it holds", func(s scene) { s.disk.Stats.Guarantee = "urbd" }, true, ""},
 		{"the daemon's reason is passed on", func(s scene) {}, false, "its options ask for, because of a reason."},
-		{"no engine has the volume yet", func(s scene) { s.disk.Stats.Promise = "" }, true, ""},
+		{"no engine has the volume yet", func(s scene) { s.disk.Stats.Guarantee = "" }, true, ""},
 		{"a link with protocol A", func(s scene) { s.gamma.Net.WireProtocol = genl.ProtocolA }, false, ""},
 		{"a single node", func(s scene) { s.Connections = nil }, true, ""},
 		{"only a peer wants it", func(s scene) { s.Opts.Quorum, s.onBeta.Facts.WantsRecord = 2, true }, false, "the options of beta ask for"},
@@ -27,13 +27,13 @@ func TestPromiseIsJudgedWhereItIsWanted(t *testing.T) {
 		{"nobody wants it", func(s scene) { s.Opts.Quorum = 2 }, false, ""},
 		{"nobody wants it, but a reboot loses the generation", func(s scene) { s.Opts.Quorum, s.Facts.VotesVolatile = 2, "it lies on tmpfs" }, false, "it lies on tmpfs"},
 		{"quorum is off, so votes do not matter", func(s scene) {
-			s.Opts.Quorum, s.Opts.QuorumOffSet, s.disk.Stats.Promise, s.Facts.VotesVolatile = genl.QuorumOff, true, "none", "it lies on tmpfs"
+			s.Opts.Quorum, s.Opts.QuorumOffSet, s.disk.Stats.Guarantee, s.Facts.VotesVolatile = genl.QuorumOff, true, "none", "it lies on tmpfs"
 		}, false, ""},
 	} {
 		s := newScene(3)
-		s.disk.Stats.Promise, s.disk.Stats.NoRecord = "drbd", "of a reason"
+		s.disk.Stats.Guarantee, s.disk.Stats.NoRecord = "drbd", "of a reason"
 		c.change(s)
-		report := Judge(s.Resource, Context{IsPromiseConfigured: func(string) bool { return c.configured }})
+		report := Evaluate(s.Resource, Context{IsPromiseConfigured: func(string) bool { return c.configured }})
 		if text := fmt.Sprint(report.Findings); (report.Level == OK) != (c.says == "") || !strings.Contains(text, c.says) {
 			t.Errorf("%s: %v, %s", c.name, report.Level, text)
 		}

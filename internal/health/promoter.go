@@ -26,7 +26,7 @@ type Service struct {
 
 // ServiceOf reads this node's files of a resource's service. It returns nil if the resource has no service.
 func ServiceOf(resource string) *Service {
-	file, status, err := servicefile.Look(resource)
+	file, status, err := servicefile.Load(resource)
 	switch {
 	case err != nil:
 		return &Service{Unreadable: err, Status: status}
@@ -45,10 +45,10 @@ func (s *Service) IsHere() bool {
 }
 
 func (s *Service) movesByItself() bool {
-	return s != nil && s.Mode == servicefile.Run && s.Status != nil && s.Status.Obstacle == "" && s.Status.Objection == ""
+	return s != nil && s.Mode == servicefile.Run && s.Status != nil && s.Status.Blocker == "" && s.Status.FailedChecks == ""
 }
 
-func (j *judge) promoter() {
+func (j *checker) promoter() {
 	s, name := j.Service, j.r.Name
 	if s == nil {
 		return
@@ -67,18 +67,18 @@ func (j *judge) promoter() {
 		}
 		f.Advise("Start it.", Command{j.Node, []string{"systemctl", "restart", unit}})
 		if s.IsStarting {
-			f.Doing, f.Mending = "systemd starts it.", true
+			f.Doing, f.SelfHealing = "systemd starts it.", true
 			f.Advise("Ask again in a moment.", j.askOn(j.Node))
 		}
 		j.add(f)
 	case s.isInMaintenance(): // The restore of a rollback is an obstacle until its end.
-	case s.Status.Obstacle != "":
-		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("The promoter would not start the service: " + s.Status.Obstacle), Doing: doingNothing, Risk: noFailOver,
+	case s.Status.Blocker != "":
+		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("The promoter would not start the service: " + s.Status.Blocker), Doing: doingNothing, Risk: noFailOver,
 			causes: []cause{ofKind(NoPromise, Unresponsive, RestoreUnfinished, SplitBrain)}}
 		f.Advise("Remove that cause.")
 		j.add(f)
-	case s.Status.Objection != "":
-		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("This node is not fit for the service: " + s.Status.Objection), Doing: "The promoter checks again every few seconds.",
+	case s.Status.FailedChecks != "":
+		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("This node is not fit for the service: " + s.Status.FailedChecks), Doing: "The promoter checks again every few seconds.",
 			Risk: "The service may not start on this node, so the other nodes do not count on it."}
 		f.Advise("Remove that cause.")
 		j.add(f)
@@ -100,7 +100,7 @@ func (j *judge) promoter() {
 	}
 }
 
-func (j *judge) serviceStatus(s *Service, journal Command) {
+func (j *checker) serviceStatus(s *Service, journal Command) {
 	const notServed = "Clients are not served."
 	status, peers := s.Status, primaryPeers(j.r)
 	if j.r.Info.Role != genl.RolePrimary && j.allVolumes(func(v *volume) bool { return len(v.names(peer.followsPrimary)) > 0 }) {
@@ -142,7 +142,7 @@ func (j *judge) serviceStatus(s *Service, journal Command) {
 		f = Finding{Kind: ServiceFailed, Level: Critical, Reason: "The service does not run." + failure, Risk: notServed,
 			Doing: "The nodes try it in turn, with growing pauses."}
 		if len(peers) > 0 {
-			f.Level, f.Reason, f.Lately = Warning, fmt.Sprintf("The service has gone to %s.%s", peers[0], failure), true
+			f.Level, f.Reason, f.IsRecent = Warning, fmt.Sprintf("The service has gone to %s.%s", peers[0], failure), true
 			f.Doing, f.Risk = "The promoter forgets the failure when the service has stayed there for five minutes.", "It may fail there too, or when it comes back."
 		}
 		f.Advise(fmt.Sprintf("Remove the cause. 'urbdadm move %s %s' then tries it here at once.", j.r.Name, j.Node), journal)
@@ -150,14 +150,14 @@ func (j *judge) serviceStatus(s *Service, journal Command) {
 		j.note("The service is on %s.", peers[0])
 		return
 	case status.Phase != servicefile.Standby:
-		f.Level, f.Mending, f.Reason, f.Doing = Warning, true, fmt.Sprintf("The service is %s on this node.", status.Phase), "The promoter waits for systemd."
+		f.Level, f.SelfHealing, f.Reason, f.Doing = Warning, true, fmt.Sprintf("The service is %s on this node.", status.Phase), "The promoter waits for systemd."
 		f.Advise("If this lasts, read the promoter's log.", journal)
 	default:
 		f.Reason, f.Doing = "No node in reach runs the service.", "A promoter starts it as soon as its node can be promoted."
 		f.Advise(fmt.Sprintf("If this lasts, 'urbdadm service %s' shows what keeps each node from that.", j.r.Name))
 	}
-	if f.Level == Critical && f.Kind == ServiceDown && status.Phase == servicefile.Standby && (!j.r.Facts.MayPromote || status.Obstacle != "") {
-		if f.lastResort = j.forcingThisNode(); f.lastResort != "" {
+	if f.Level == Critical && f.Kind == ServiceDown && status.Phase == servicefile.Standby && (!j.r.Facts.MayPromote || status.Blocker != "") {
+		if f.lastResort = j.forceAdvice(); f.lastResort != "" {
 			f.Next += " " + f.lastResort
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-func TestServiceIsJudged(t *testing.T) {
+func TestServiceIsChecked(t *testing.T) {
 	runHere := func(s scene, v *Service) { s.Info.Role, v.Status.Phase = genl.RolePrimary, servicefile.Running }
 	runOnBeta := func(s scene, _ *Service) { s.beta.Info.Role = genl.RolePrimary }
 	fail := func(_ scene, v *Service) { v.Status.Failures, v.Status.Failure = 1, "app.service has failed" }
@@ -32,7 +32,7 @@ func TestServiceIsJudged(t *testing.T) {
 		"no address":       {changes{runHere, func(_ scene, v *Service) { v.Status.LacksAddress = true }}, Critical, ServiceDown, "without its addresses"},
 		"stuck":            {changes{func(_ scene, v *Service) { v.Status.Stuck = "target is busy" }}, Critical, ServiceStuck, "target is busy"},
 		"stopped":          {changes{func(_ scene, v *Service) { v.Mode = servicefile.Stopped }}, Warning, ServiceHeld, "has stopped"},
-		"unit is gone":     {changes{runOnBeta, func(_ scene, v *Service) { v.Status.Objection = "app is not-found" }}, Warning, NoPromoter, "app is not-found"},
+		"unit is gone":     {changes{runOnBeta, func(_ scene, v *Service) { v.Status.FailedChecks = "app is not-found" }}, Warning, NoPromoter, "app is not-found"},
 		"no standby": {changes{runHere, func(s scene, _ *Service) {
 			for i := range s.Connections {
 				s.Connections[i].Facts.ServiceNote = `{"objection":"app is not-found"}`
@@ -41,12 +41,12 @@ func TestServiceIsJudged(t *testing.T) {
 		"broken file": {changes{func(_ scene, v *Service) { v.Mode, v.Unreadable = "", errors.New("bad JSON") }}, Warning, NoPromoter, "bad JSON"},
 	} {
 		s, v := newScene(3), &Service{Mode: servicefile.Run, Status: &servicefile.Status{Phase: servicefile.Standby}}
-		s.disk.Stats.Promise = promiseOfRecord
+		s.disk.Stats.Guarantee = promiseOfRecord
 		s.onBeta.Stats.UUIDFlags, s.onGamma.Stats.UUIDFlags = genl.UUIDFlagStable, genl.UUIDFlagStable
 		for _, change := range c.changes {
 			change(s, v)
 		}
-		report := Judge(s.Resource, Context{Node: "alpha", Service: v})
+		report := Evaluate(s.Resource, Context{Node: "alpha", Service: v})
 		isFound := slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Kind == c.kind && strings.Contains(f.Reason, c.says) })
 		if report.Level != c.level || c.level != OK && (!isFound || len(report.Findings) != 1) {
 			t.Errorf("%s: %v, %+v", name, report.Level, report.Findings)
@@ -59,7 +59,7 @@ func TestServiceBeyondALostLink(t *testing.T) {
 	s, v := newScene(3), &Service{Mode: servicefile.Run, Status: &servicefile.Status{Phase: servicefile.Standby}}
 	s.loseGamma()
 	s.gamma.Facts.LastRole, s.onBeta.Stats.UUIDFlags = genl.RolePrimary, 0
-	if report := Judge(s.Resource, Context{Node: "alpha", Service: v}); report.Level != Warning || len(report.Findings) != 1 {
+	if report := Evaluate(s.Resource, Context{Node: "alpha", Service: v}); report.Level != Warning || len(report.Findings) != 1 {
 		t.Errorf("%v, %+v", report.Level, report.Findings)
 	}
 }

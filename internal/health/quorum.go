@@ -42,7 +42,7 @@ func (v *volume) votes() string {
 	return fmt.Sprintf("%d of %d votes", v.Facts.VotesPresent, v.Facts.Votes)
 }
 
-func (j *judge) quorum(v *volume) {
+func (j *checker) quorum(v *volume) {
 	j.unstoredVotes(v)
 	if v.Info.HasQuorum {
 		j.spareVotes(v)
@@ -51,7 +51,7 @@ func (j *judge) quorum(v *volume) {
 	}
 }
 
-func (j *judge) unstoredVotes(v *volume) {
+func (j *checker) unstoredVotes(v *volume) {
 	names := v.nodesWithUnstoredVote()
 	if len(names) == 0 {
 		return
@@ -59,7 +59,7 @@ func (j *judge) unstoredVotes(v *volume) {
 	f := v.finding(VotesUnwritable, Warning, "")
 	f.Reason = fmt.Sprintf("The vote for %s cannot be stored on %s, and does not count for quorum.", v.target(), prose.List(names, "and"))
 	f.Doing, f.Risk = "The votes count again by themselves when they can be stored.", "Quorum has fewer votes to spare than you have configured."
-	if fatal := electorateOf(j.r, v).fatalLosses(); v.Info.HasQuorum && len(fatal) > 0 {
+	if fatal := votersOf(j.r, v).fatalLosses(); v.Info.HasQuorum && len(fatal) > 0 {
 		f.Risk = "The loss of " + prose.List(fatal, "or") + " could stop I/O."
 	}
 	node := j.Node
@@ -68,24 +68,24 @@ func (j *judge) unstoredVotes(v *volume) {
 	} else if len(f.Peers) == 0 {
 		f.causes, f.effect = []cause{func(other *Finding) bool { return other.Kind == VotesUnwritable && other.Volume == nil }}, f.Reason
 	}
-	switch mend := "Make " + j.voteFolders(names) + " writable"; {
+	switch fix := "Make " + j.voteFolders(names) + " writable"; {
 	case j.isWitness(node):
-		f.Advise(mend+", with room to spare. If its disk has failed, start another witness, and give that to 'urbdadm apply' with --witness.", j.askOn(node))
+		f.Advise(fix+", with room to spare. If its disk has failed, start another witness, and give that to 'urbdadm apply' with --witness.", j.askOn(node))
 	case slices.ContainsFunc(v.peers, func(p peer) bool { return p.name() == node && !p.Facts.VoteUnstored }):
-		f.Advise(mend+", with room to spare.", j.askOn(node)) // No store has failed yet, so its log has nothing.
+		f.Advise(fix+", with room to spare.", j.askOn(node)) // No store has failed yet, so its log has nothing.
 	default:
-		f.Advise(mend+". The log has the error.", Command{node, j.journal().Args})
+		f.Advise(fix+". The log has the error.", Command{node, j.journal().Args})
 	}
 	j.add(f)
 }
 
 // spareVotes says what the loss of one more node would do to a volume that has quorum.
-func (j *judge) spareVotes(v *volume) {
+func (j *checker) spareVotes(v *volume) {
 	lost := v.nodesWithLostVote()
 	if len(lost) > 0 {
 		j.note("The vote for %s has been lost on %s, and does not count for quorum until the other voters have admitted a new one.", v.target(), prose.List(lost, "and"))
 	}
-	voters := electorateOf(j.r, v)
+	voters := votersOf(j.r, v)
 	stranding := voters.fatalLosses()
 	switch decisive := v.names(func(p peer) bool { return p.Facts.Decisive }); {
 	case v.Facts.Votes == 0:
@@ -119,7 +119,7 @@ func (j *judge) spareVotes(v *volume) {
 }
 
 // unplannedFatalLosses names the nodes of a whole cluster that quorum depends on, although by the options it should not.
-func (j *judge) unplannedFatalLosses(v *volume) (names []string) {
+func (j *checker) unplannedFatalLosses(v *volume) (names []string) {
 	if len(v.away()) > 0 || int(v.Facts.Votes) <= len(v.peers) { // The options may keep a peer out of the count.
 		return nil
 	}
@@ -177,7 +177,7 @@ func quorumRule(option int32) forecast.Rule {
 	return forecast.Rule(option)
 }
 
-func (j *judge) noQuorum(v *volume) {
+func (j *checker) noQuorum(v *volume) {
 	f := v.finding(NoQuorum, Critical, "")
 	f.Doing = "The daemon lets nobody write here, because other nodes may have gone on without this one."
 	f.Risk = "The volume cannot be used on this node. Nothing that was written is lost."
@@ -219,13 +219,13 @@ func (j *judge) noQuorum(v *volume) {
 		f.Level = Warning
 		f.effect += " This node cannot be promoted, and the other nodes go on without its vote."
 	} else {
-		f.lastResort = j.forcingThisNode()
+		f.lastResort = j.forceAdvice()
 	}
 	j.add(f)
 }
 
 // hasSteppedAside reports whether this node is a Secondary that cannot store its vote, while its peers serve the volume or could.
-func (j *judge) hasSteppedAside(v *volume) bool {
+func (j *checker) hasSteppedAside(v *volume) bool {
 	isOnlyOne := slices.Equal(v.nodesWithUnstoredVote(), []string{thisNode})
 	othersGoOn := len(v.names(peer.isPrimaryWithQuorum)) > 0 || isOnlyOne && v.Facts.OthersSurviveLoss
 	return v.Facts.VoteUnstored && j.r.Info.Role != genl.RolePrimary && othersGoOn

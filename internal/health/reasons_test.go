@@ -42,7 +42,7 @@ var apart = map[string]func() scene{
 // judgeWorded returns the findings with all texts of the daemon set to one. It leaves out where they are shown.
 func (s scene) judgeWorded(text string) []Finding {
 	s.beta.Facts.Reason, s.beta.Facts.LastBreak, s.beta.Stats.Why = text, text, text
-	findings := s.judge().Findings
+	findings := s.checker().Findings
 	for i := range findings {
 		f := &findings[i]
 		f.Reason, f.causes, f.effect = "", nil, ""
@@ -70,8 +70,8 @@ func TestRewordingChangesNoFinding(t *testing.T) {
 
 func TestLocalFlushIsNamedAsTheObstacle(t *testing.T) {
 	s := newScene(3)
-	s.Facts.LocalFlush, s.disk.Stats.Promise, s.disk.Stats.NoRecord = true, "drbd", "of any words"
-	if findings := s.judge().Findings; len(findings) != 1 || !strings.Contains(findings[0].Next, "without URBD_LOCAL_FLUSH") {
+	s.Facts.LocalFlush, s.disk.Stats.Guarantee, s.disk.Stats.NoRecord = true, "drbd", "of any words"
+	if findings := s.checker().Findings; len(findings) != 1 || !strings.Contains(findings[0].Next, "without URBD_LOCAL_FLUSH") {
 		t.Errorf("%+v", findings)
 	}
 }

@@ -25,21 +25,21 @@ const (
 	riskOfDiskErrors = "A disk that has failed once often fails again."
 )
 
-func (j *judge) slowDisk(v *volume) {
+func (j *checker) slowDisk(v *volume) {
 	if v.Facts.SlowRequests < oftenSlow || v.Info.DiskState < genl.Inconsistent {
 		return
 	}
 	f := v.finding(SlowDisk, Warning, "")
 	f.Reason = fmt.Sprintf("This node's disk %s is slow: %d requests of %s in a row have taken a second or more, the last one %s.",
 		v.Info.BackingDevPath, v.Facts.SlowRequests, v.target(), span(milliseconds(v.Facts.SlowRequestMs)))
-	f.Doing, f.Risk, f.Lately = "The daemon waits for the disk.", riskOfSlowness, true
+	f.Doing, f.Risk, f.IsRecent = "The daemon waits for the disk.", riskOfSlowness, true
 	f.causes = []cause{ofKind(IOWaits).here().of(v)}
 	f.Advise("Look for errors of the disk, and for other programs that load it.", j.dmesg())
 	j.add(f)
 }
 
 // link judges the way to a peer, and how fast the peer answers.
-func (j *judge) link(c *control.Connection) {
+func (j *checker) link(c *control.Connection) {
 	name, facts := c.Net.Name, &c.Facts
 	isSlow := facts.SlowAnswers >= oftenSlow && c.Info.State == genl.Connected
 	took := milliseconds(facts.SlowAnswerMs)
@@ -53,9 +53,9 @@ func (j *judge) link(c *control.Connection) {
 	case isStuck:
 		f.Reason = fmt.Sprintf("Nothing arrives at %s, which is off or cut off: TCP has repeated a packet %d times.", name, facts.DataRepeats)
 	case isSlow && facts.Retransmitted >= 2*facts.SlowAnswers:
-		f.Reason, f.Lately = fmt.Sprintf("The network to %s loses packets: TCP has repeated %d, and a write has taken %s.", name, facts.Retransmitted, span(took)), true
+		f.Reason, f.IsRecent = fmt.Sprintf("The network to %s loses packets: TCP has repeated %d, and a write has taken %s.", name, facts.Retransmitted, span(took)), true
 	case isSlow && 2*facts.RoundTripMs >= facts.SlowAnswerMs:
-		f.Reason, f.Lately = fmt.Sprintf("The network to %s is slow: a packet takes %d ms there and back.", name, facts.RoundTripMs), true
+		f.Reason, f.IsRecent = fmt.Sprintf("The network to %s is slow: a packet takes %d ms there and back.", name, facts.RoundTripMs), true
 	case isSlow:
 		j.slowPeer(c)
 	}
@@ -64,7 +64,7 @@ func (j *judge) link(c *control.Connection) {
 		j.add(f)
 	}
 	if facts.Breaks >= oftenBroken {
-		f := Finding{Kind: UnstableLink, Level: Warning, Peer: name, Lately: true, Doing: "The daemon connects again each time.",
+		f := Finding{Kind: UnstableLink, Level: Warning, Peer: name, IsRecent: true, Doing: "The daemon connects again each time.",
 			Reason: sentence(fmt.Sprintf("The connection to %s has lately broken %d times, last because: %s", name, facts.Breaks, facts.LastBreak)),
 			Risk:   "Each break holds up I/O, and leaves a copy behind until its resync has ended.",
 			causes: []cause{ofKind(BadNetwork, SlowPeer).about(name), absence.about(name), ofKind(IOWaits, SlowDisk)}}
@@ -74,18 +74,18 @@ func (j *judge) link(c *control.Connection) {
 }
 
 // waitsFor reports whether a request or a resync waits for a peer, or has waited until the peer was dropped.
-func (j *judge) waitsFor(c *control.Connection) bool {
+func (j *checker) waitsFor(c *control.Connection) bool {
 	for i := range c.PeerDevices {
-		if p := (peer{c, &c.PeerDevices[i]}); p.hangs() || p.standsStill() >= ResyncPatience {
+		if p := (peer{c, &c.PeerDevices[i]}); p.hangs() || p.stalledFor() >= ResyncStallAfter {
 			return true
 		}
 	}
 	return c.Info.State != genl.Connected
 }
 
-func (j *judge) slowPeer(c *control.Connection) {
+func (j *checker) slowPeer(c *control.Connection) {
 	name := c.Net.Name
-	f := Finding{Kind: SlowPeer, Level: Warning, Peer: name, Lately: true, Doing: "The daemon waits for the peer.", Risk: riskOfSlowness,
+	f := Finding{Kind: SlowPeer, Level: Warning, Peer: name, IsRecent: true, Doing: "The daemon waits for the peer.", Risk: riskOfSlowness,
 		causes: []cause{ofKind(IOWaits).about(name)}}
 	f.Reason = fmt.Sprintf("%s is slow: %d writes in a row have waited a second or more for it, the last one %s.", name, c.Facts.SlowAnswers, span(milliseconds(c.Facts.SlowAnswerMs)))
 	if c.Facts.TCPIsKnown {
@@ -96,7 +96,7 @@ func (j *judge) slowPeer(c *control.Connection) {
 }
 
 // logged turns the daemon's warnings and errors into findings, and lists those that are none.
-func (j *judge) logged() {
+func (j *checker) logged() {
 	for _, e := range j.log {
 		text := fmt.Sprintf("At %s the daemon has logged: %s", prose.Date(uint64(e.Last)), sentence(e.Text))
 		if e.Topic == logbook.Stranger {
@@ -112,23 +112,23 @@ func (j *judge) logged() {
 			j.report.Logged = append(j.report.Logged, text)
 			continue
 		}
-		f := Finding{Kind: LoggedError, Level: Warning, Reason: text, Lately: true, Risk: "The error may come again.",
-			Doing: "The daemon goes on. If the error is not repeated, this finding ends at " + prose.Date(uint64(e.Last)+uint64(logbook.Lately/time.Second)) + "."}
-		look := j.journal()
+		f := Finding{Kind: LoggedError, Level: Warning, Reason: text, IsRecent: true, Risk: "The error may come again.",
+			Doing: "The daemon goes on. If the error is not repeated, this finding ends at " + prose.Date(uint64(e.Last)+uint64(logbook.ErrorWindow/time.Second)) + "."}
+		inspect := j.journal()
 		switch e.Topic {
 		case logbook.DiskError:
-			f.Kind, f.Risk, look = DiskErrors, riskOfDiskErrors, j.dmesg()
+			f.Kind, f.Risk, inspect = DiskErrors, riskOfDiskErrors, j.dmesg()
 			hasBadPlaces := func(other *Finding) bool { return other.Kind == DiskErrors && other.Volume != nil }
 			f.causes, f.effect = []cause{ofKind(NoDisk), ofKind(OldData), hasBadPlaces}, text
 		case logbook.Handler:
 			f.Kind, f.Risk = BadHandler, "A handler that has failed has not agreed: no peer is fenced, and no resync that waits for it begins."
-			f.causes = []cause{func(other *Finding) bool { return other.Kind == BadHandler && !other.Lately }}
+			f.causes = []cause{func(other *Finding) bool { return other.Kind == BadHandler && !other.IsRecent }}
 		case logbook.DamagedFile:
 			f.Kind, f.Risk = DamagedFile, riskOfDamagedFile
 		case logbook.StateFile:
 			f.causes = []cause{ofKind(VotesUnwritable)}
 		}
-		f.Advise(cmp.Or(e.Next, "Read what the log says around that time."), look)
+		f.Advise(cmp.Or(e.Next, "Read what the log says around that time."), inspect)
 		j.add(f)
 	}
 }
@@ -137,8 +137,8 @@ func turnedAway(e logbook.Entry) string {
 	return fmt.Sprintf("At %s a connection from %s was turned away, because no path has that address.", prose.Date(uint64(e.Last)), e.From)
 }
 
-// stranger returns the entry of an address that a listener has turned away since a date.
-func (j *judge) stranger(since uint64) (e logbook.Entry, found bool) {
+// rejectedCaller returns the entry of an address that a listener has turned away since a date.
+func (j *checker) rejectedCaller(since uint64) (e logbook.Entry, found bool) {
 	for _, e := range j.log {
 		if e.Topic == logbook.Stranger && uint64(e.Last) >= since && !j.isPeerAddress(e.From) {
 			return e, true
@@ -148,7 +148,7 @@ func (j *judge) stranger(since uint64) (e logbook.Entry, found bool) {
 }
 
 // isPeerAddress reports whether a path has an address. A listener turns that away too, while no attempt waits for that peer.
-func (j *judge) isPeerAddress(address string) bool {
+func (j *checker) isPeerAddress(address string) bool {
 	for i := range j.r.Connections {
 		for _, p := range j.r.Connections[i].Paths {
 			if p.PeerAddr.Addr().Unmap().WithZone("").String() == address {

@@ -5,7 +5,7 @@ import "fmt"
 // This file judges nodes that were removed in their absence, and have come back.
 
 // removedNodes comes last, because on a removed node nothing else matters, and all other advice would bring it back.
-func (j *judge) removedNodes() {
+func (j *checker) removedNodes() {
 	name := j.r.Name
 	if callers := j.r.Facts.RemovedCallers; callers != "" {
 		f := Finding{Kind: RemovedNode, Level: Warning, Reason: fmt.Sprintf("%s, which 'urbdadm apply' has removed, still ran %s within the last minute.", callers, name),

@@ -10,7 +10,7 @@ import (
 
 // This file judges what the node has found in the repositories of restic that have the backups and snapshots of a resource.
 
-func (j *judge) repositories() {
+func (j *checker) repositories() {
 	for _, place := range slices.Sorted(maps.Keys(j.Repositories)) {
 		found, repair := j.Repositories[place], j.adm("backup", j.r.Name, place, "--repair")
 		report := func(reason, risk, advice string) {
@@ -35,8 +35,8 @@ func (j *judge) repositories() {
 				"The backup that needs such a file cannot be restored, and the repository grows.",
 				"Replace or delete those files in the store. This command then checks the rest.")
 		}
-		if found.Doubt != "" && j.Backup == nil { // The unit of a repeated backup reports that itself.
-			report(fmt.Sprintf("The repository %s is damaged: %s", place, found.Doubt),
+		if found.Corruption != "" && j.Backup == nil { // The unit of a repeated backup reports that itself.
+			report(fmt.Sprintf("The repository %s is damaged: %s", place, found.Corruption),
 				"A restore or a rollback may fail, and the repository takes no new backup.",
 				"This command rebuilds a damaged index, and names the backups that are lost.")
 		}

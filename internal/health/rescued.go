@@ -16,7 +16,7 @@ const (
 	mostRescuedShown = 3
 )
 
-func (j *judge) rescuedBlocks() {
+func (j *checker) rescuedBlocks() {
 	for i, s := range j.Rescued {
 		switch {
 		case !j.Now.IsZero() && j.Now.Sub(s.Began()) > rescuedShownFor:
@@ -29,7 +29,7 @@ func (j *judge) rescuedBlocks() {
 	}
 }
 
-func (j *judge) rescuedIn(s rescued.Summary) string {
+func (j *checker) rescuedIn(s rescued.Summary) string {
 	text := fmt.Sprintf("After a crash, the resync at %s has changed blocks of this node that nobody is known to have written. "+
 		"Either their writes were under way, or one of the two copies was corrupt.", prose.Date(uint64(s.Began().Unix())))
 	if len(s.First) > 0 {

@@ -12,44 +12,44 @@ import (
 
 // This file judges a restore that has not ended.
 
-func (j *judge) restore() {
+func (j *checker) restore() {
 	last, name := j.r.Restore().Restore, j.r.Name
 	if !last.IsUnfinished() {
 		return
 	}
-	if j.IsInMaintenance && last.Doubt == "" {
-		j.note("The backup %s is being restored.", last.State)
+	if j.IsInMaintenance && last.WhyUnknown == "" {
+		j.note("The backup %s is being restored.", last.Backup)
 		return
 	}
 	f := Finding{Kind: RestoreUnfinished, Level: Critical, Doing: "The daemon refuses backups, views and new clients, and no service is started.",
 		Risk: "Programs would take a mix of old and restored blocks for their data."}
 	giveUp := fmt.Sprintf("'urbdadm restore --give-up %s' on the Primary takes the data as they are.", name)
-	if last.Doubt != "" {
-		f.Reason = sentence(last.Doubt)
+	if last.WhyUnknown != "" {
+		f.Reason = sentence(last.WhyUnknown)
 		f.Advise("A peer with the same data answers that when it connects. Otherwise restore a backup, or decide that none is unfinished: " + giveUp)
 		j.add(f)
 		return
 	}
-	f.Reason = fmt.Sprintf("The restore of the backup %s from %s, which was begun on %s, has not ended.", last.State, last.Folder, last.Node)
+	f.Reason = fmt.Sprintf("The restore of the backup %s from %s, which was begun on %s, has not ended.", last.Backup, last.Destination, last.Node)
 	primary, commands := j.Node, []Command(nil)
 	if peers := primaryPeers(j.r); j.r.Info.Role != genl.RolePrimary && len(peers) > 0 {
 		primary = peers[0]
 	} else if j.r.Info.Role != genl.RolePrimary {
 		commands = append(commands, j.adm("primary", name))
 	}
-	if strings.HasPrefix(last.Folder, "/") && primary != last.Node {
-		last.Folder = last.Node + ":" + last.Folder
+	if strings.HasPrefix(last.Destination, "/") && primary != last.Node {
+		last.Destination = last.Node + ":" + last.Destination
 	}
 	advice := fmt.Sprintf("Wait for its command, if that still runs. If it was a rollback, 'urbdadm rollback %s %s' finishes it, "+
 		"and 'urbdadm rollback %[1]s before-rollback-NUMBER' brings the earlier data back: take the newest such name in 'urbdadm snapshot %[1]s --list'. "+
-		"If no backup can be had, %[3]s Otherwise finish the restore.", name, last.State, giveUp)
+		"If no backup can be had, %[3]s Otherwise finish the restore.", name, last.Backup, giveUp)
 	f.Advise(advice, slices.Concat(commands, repeatRestore(primary, last, name))...)
 	j.add(f)
 }
 
 // repeatRestore returns the commands that go on with a restore.
 func repeatRestore(node string, last control.Restore, target string) (commands []Command) {
-	words := []string{"restore", last.Folder, target, "--state", last.State}
+	words := []string{"restore", last.Destination, target, "--state", last.Backup}
 	if !last.IsPart {
 		return []Command{Adm(node, words...)}
 	}
@@ -61,7 +61,7 @@ func repeatRestore(node string, last control.Restore, target string) (commands [
 
 // AddRestore adds the problem of a restore to a file or a disk that has not ended.
 func (n *NodeReport) AddRestore(target string, last control.Restore) {
-	text := fmt.Sprintf("The restore of the backup %s to %s has not ended. 'urbdadm restore --give-up %[2]s' forgets it. To finish it, wait for its command, or repeat that if it has ended.", last.State, target)
+	text := fmt.Sprintf("The restore of the backup %s to %s has not ended. 'urbdadm restore --give-up %[2]s' forgets it. To finish it, wait for its command, or repeat that if it has ended.", last.Backup, target)
 	commands := repeatRestore(n.Node, last, target)
 	n.AddProblem(Warning, adviceText(text, commands), commands...)
 }

@@ -33,24 +33,24 @@ func (p peer) paused() bool {
 	return p.Info.ReplState == genl.PausedSyncS || p.Info.ReplState == genl.PausedSyncT
 }
 
-// standsStill is for how long a resync or a verify has not moved, or has not got past its start.
-func (p peer) standsStill() time.Duration {
+// stalledFor is for how long a resync or a verify has not moved, or has not got past its start.
+func (p peer) stalledFor() time.Duration {
 	if repl := p.Info.ReplState; repl > genl.Established && repl < genl.SyncSource {
 		return milliseconds(p.Facts.InStateMs)
 	}
-	return milliseconds(p.Facts.StandsStillMs)
+	return milliseconds(p.Facts.StalledMs)
 }
 
 // remaining is how long a resync or a verify still takes, or 0 if that is not known.
 func (p peer) remaining() time.Duration {
-	if p.rate() == 0 || p.paused() || p.standsStill() >= ResyncPatience {
+	if p.rate() == 0 || p.paused() || p.stalledFor() >= ResyncStallAfter {
 		return 0
 	}
 	return time.Duration(min(p.left()/p.rate()+1, 1e9)) * time.Second
 }
 
 // resync judges a volume whose replication state is beyond Established.
-func (j *judge) resync(v *volume, p peer) {
+func (j *checker) resync(v *volume, p peer) {
 	repl := p.Info.ReplState
 	what := fmt.Sprintf("The resync of %s from this node to %s", v.target(), p.name())
 	f := v.finding(Resync, Warning, p.name())
@@ -62,7 +62,7 @@ func (j *judge) resync(v *volume, p peer) {
 		what = fmt.Sprintf("The resync of %s from %s to this node", v.target(), p.name())
 	}
 	f.Reason = fmt.Sprintf("%s has %s to go.", what, prose.Sectors(p.left()))
-	f.Mending = true
+	f.SelfHealing = true
 	f.Advise(nextNothing)
 	switch {
 	case repl == genl.Ahead || repl == genl.Behind:
@@ -71,11 +71,11 @@ func (j *judge) resync(v *volume, p peer) {
 	case p.paused():
 		f.Kind, f.Reason = ResyncPaused, fmt.Sprintf("%s is paused with %s to go.", what, prose.Sectors(p.left()))
 		j.explainPause(v, p, &f)
-	case v.standsAtBadSector(p):
-		f.Kind, f.Mending, f.causes = ResyncStalled, false, []cause{ofKind(BadSector).of(v)}
-	case p.standsStill() >= ResyncPatience:
-		f.Kind, f.Mending = ResyncStalled, false
-		f.Reason = fmt.Sprintf("%s has made no progress for %s: %s.", what, span(p.standsStill()), j.stallCause(v, p))
+	case v.stallsAtBadSector(p):
+		f.Kind, f.SelfHealing, f.causes = ResyncStalled, false, []cause{ofKind(BadSector).of(v)}
+	case p.stalledFor() >= ResyncStallAfter:
+		f.Kind, f.SelfHealing = ResyncStalled, false
+		f.Reason = fmt.Sprintf("%s has made no progress for %s: %s.", what, span(p.stalledFor()), j.stallCause(v, p))
 		f.Doing = "The daemon waits, and goes on when it gets an answer."
 		f.Advise("", j.askOn(p.name()))
 		f.causes = []cause{ofKind(IOWaits).here().of(v), ofKind(BadNetwork, IOWaits).about(p.name()), ofKind(BadHandler, DiskErrors)}
@@ -98,24 +98,24 @@ func speed(p peer) string {
 	return fmt.Sprintf("It runs at %s/s, and ends in about %s.", prose.Sectors(p.rate()), span(p.remaining()))
 }
 
-func (j *judge) explainPause(v *volume, p peer, f *Finding) {
+func (j *checker) explainPause(v *volume, p peer, f *Finding) {
 	switch {
 	case p.Info.SuspUser != 0:
-		f.Doing, f.Mending = "An administrator has paused it on this node.", false
+		f.Doing, f.SelfHealing = "An administrator has paused it on this node.", false
 		f.Advise("Let it go on.", j.adm("resume-sync", v.targetOn(p)))
 	case p.Info.SuspMaxParallel != 0:
 		f.Doing = "It waits until this node runs fewer resyncs (max_parallel_resyncs)."
 	case p.Info.SuspPeer != 0:
-		f.Doing, f.Mending = "It is paused on "+p.name()+".", false
+		f.Doing, f.SelfHealing = "It is paused on "+p.name()+".", false
 		f.Advise("See why.", j.askOn(p.name()))
 	default:
 		f.Doing = "It waits for another resync: that of the resource which resync-after names, or one with another peer."
 	}
 }
 
-func (j *judge) stallCause(v *volume, p peer) string {
+func (j *checker) stallCause(v *volume, p peer) string {
 	switch {
-	case milliseconds(v.Facts.DiskWaitsMs) >= RequestPatience:
+	case milliseconds(v.Facts.DiskWaitsMs) >= RequestWarnAfter:
 		return "this node's disk " + v.Info.BackingDevPath + " does not answer"
 	case !p.Info.ReplState.Syncing():
 		return "it has not begun, and may wait for the handler before-resync-source or before-resync-target"
@@ -142,7 +142,7 @@ func explainLimit(v *volume, p peer, f *Finding) {
 	case limit != 0 && p.rate() >= limit*3/4:
 		f.Doing += fmt.Sprintf(" It is limited by %s, which is %s/s.", option, prose.Sectors(limit))
 		f.Next += fmt.Sprintf(" For more speed, raise %s in the disk section on both nodes, then run on both: urbdadm adjust %s", option, v.resource)
-	case p.Facts.Yielding:
+	case p.Facts.IsThrottled:
 		f.Doing += fmt.Sprintf(" It gives way to the applications on this node, down to c-min-rate, which is %s/s.", prose.Sectors(2*uint64(p.Conf.CMinRate)))
 		f.Next += " For more speed at the cost of the applications, raise c-min-rate, then run here: urbdadm adjust " + v.resource
 	case limit == 0:

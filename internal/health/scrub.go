@@ -13,27 +13,27 @@ import (
 
 // This file tells what the scrubs of a resource have found and when one is overdue, and advises scrubs.
 
-// ScrubPatience is for how long a resource may go without a complete scrub. The timer runs once a month, and makes up
+// MaxScrubAge is for how long a resource may go without a complete scrub. The timer runs once a month, and makes up
 // for a run within two weeks.
-const ScrubPatience = 45 * 24 * time.Hour
+const MaxScrubAge = 45 * 24 * time.Hour
 
 // LastScrub is the last scrub that has compared every block on all disks. Its counts are blocks of 4 KiB.
 type LastScrub struct {
 	Ended     int64  `json:"ended"` // In seconds since 1970.
 	Differing uint64 `json:"differing"`
-	Mended    uint64 `json:"mended"`   // A copy could not be read, and was written again.
+	Rewritten uint64 `json:"mended"`   // A copy could not be read, and was written again.
 	Repaired  uint64 `json:"repaired"` // A copy that differed was saved and overwritten.
 	Left      uint64 `json:"left"`
 }
 
 // canScrub reports whether no peer with a disk of the volume is known to lack scrubs.
-func (j *judge) canScrub(v *volume) bool {
+func (j *checker) canScrub(v *volume) bool {
 	return !slices.ContainsFunc(v.peers, func(p peer) bool { return p.conn.Facts.LacksScrubs && !p.client() })
 }
 
-func (j *judge) scrubs() {
+func (j *checker) scrubs() {
 	if s := j.scrubbed.Complete; s != nil {
-		j.report.LastScrub = &LastScrub{s.Ended, s.Differing, s.Mended, s.Repaired, s.Left}
+		j.report.LastScrub = &LastScrub{s.Ended, s.Differing, s.Rewritten, s.Repaired, s.Left}
 		j.note("The last complete scrub ended at %s. %s", prose.Date(uint64(s.Ended)), resultOf(s))
 	} else if j.wantsScrubs() {
 		j.note("No scrub of %s has been complete yet.", j.r.Name)
@@ -45,17 +45,17 @@ func (j *judge) scrubs() {
 }
 
 // wantsScrubs reports whether the resource has copies to compare, and its nodes can do that.
-func (j *judge) wantsScrubs() bool {
+func (j *checker) wantsScrubs() bool {
 	return j.scrubbed.Since != 0 && j.allVolumes(j.canScrub) && slices.ContainsFunc(j.volumes, func(v *volume) bool { return v.copies() > 1 })
 }
 
 func resultOf(s *control.Scrub) string {
-	if s.Differing+s.Mended+s.Repaired+s.Left == 0 {
+	if s.Differing+s.Rewritten+s.Repaired+s.Left == 0 {
 		return "All copies were equal and could be read."
 	}
 	text := fmt.Sprintf("Blocks that differed: %d. Of these it has repaired: %d. Unreadable blocks that it has rewritten: %d. Blocks that it has left: %d.",
-		s.Differing, s.Repaired, s.Mended, s.Left)
-	if n := s.Checksums.Mended; n > 0 {
+		s.Differing, s.Repaired, s.Rewritten, s.Left)
+	if n := s.Checksums.Rewritten; n > 0 {
 		text += fmt.Sprintf(" Of the rewritten blocks, %d had failed their checksums.", n)
 	}
 	return text
@@ -76,13 +76,13 @@ func progressOf(s *control.Scrub) string {
 	return sentence(strings.TrimSuffix(text+": "+s.Why, ": "))
 }
 
-func (j *judge) overdueScrub() {
+func (j *checker) overdueScrub() {
 	since, reason := j.scrubbed.Since, "No scrub of %s has been complete since the record began at %s."
 	if s := j.scrubbed.Complete; s != nil {
 		since, reason = s.Ended, "The last complete scrub of %s ended at %s."
 	}
 	// A date far in the future comes from a wrong clock or a damaged record, and must not keep this finding away for years.
-	if !j.wantsScrubs() || j.Now.IsZero() || j.Now.Sub(time.Unix(since, 0)).Abs() < ScrubPatience {
+	if !j.wantsScrubs() || j.Now.IsZero() || j.Now.Sub(time.Unix(since, 0)).Abs() < MaxScrubAge {
 		return
 	}
 	f := Finding{Kind: ScrubOverdue, Level: Warning, Reason: fmt.Sprintf("A scrub is overdue. "+reason, j.r.Name, prose.Date(uint64(since))),
@@ -94,15 +94,15 @@ func (j *judge) overdueScrub() {
 	f.Advise("See with 'systemctl status urbd-scrub.timer urbd-scrub' why the timer has not done it. 'systemctl enable --now urbd-scrub.timer' switches it on.",
 		j.adm("scrub", j.r.Name))
 	if s := j.scrubbed.Latest; s != nil && s.State == control.ScrubRunning {
-		f.Doing, f.Mending = progressOf(s), true
+		f.Doing, f.SelfHealing = progressOf(s), true
 		f.Advise(nextNothing)
 	}
 	j.add(f)
 }
 
-// lastWordOfScrubs returns the scrub whose blocks count as left, or nil. A scrub that has not reached its end
+// decisiveScrub returns the scrub whose blocks count as left, or nil. A scrub that has not reached its end
 // cannot clear what a complete one has found.
-func (j *judge) lastWordOfScrubs() *control.Scrub {
+func (j *checker) decisiveScrub() *control.Scrub {
 	if s := j.scrubbed.Latest; s != nil && (s.State == control.ScrubStopped || s.State == control.ScrubAsking) && s.Left > 0 {
 		return s
 	}
@@ -110,8 +110,8 @@ func (j *judge) lastWordOfScrubs() *control.Scrub {
 }
 
 // leftByScrub returns the blocks of a volume that fit, of those that the last scrub has listed.
-func (j *judge) leftByScrub(v *volume, fits func(control.ScrubBlocks) bool) (blocks []control.ScrubBlocks) {
-	if s := j.lastWordOfScrubs(); s != nil {
+func (j *checker) leftByScrub(v *volume, fits func(control.ScrubBlocks) bool) (blocks []control.ScrubBlocks) {
+	if s := j.decisiveScrub(); s != nil {
 		for _, b := range s.Blocks {
 			if b.Volume == v.Volume && fits(b) {
 				blocks = append(blocks, b)
@@ -122,12 +122,12 @@ func (j *judge) leftByScrub(v *volume, fits func(control.ScrubBlocks) bool) (blo
 }
 
 // differencesOfScrub is the finding for the blocks in which the last scrub has left the copies different.
-func (j *judge) differencesOfScrub(v *volume) {
+func (j *checker) differencesOfScrub(v *volume) {
 	blocks := j.leftByScrub(v, func(b control.ScrubBlocks) bool { return b.Differs })
 	if len(blocks) == 0 {
 		return
 	}
-	s := j.lastWordOfScrubs()
+	s := j.decisiveScrub()
 	f := v.finding(BlocksDiffer, Warning, "")
 	f.OfScrub = true
 	f.Reason = fmt.Sprintf("The scrub that ended at %s has found copies of %s that differ, first at offset %d. Blocks that it has left: %d.",
@@ -160,7 +160,7 @@ const (
 )
 
 // namesOf returns the names of a set of node-ids.
-func (j *judge) namesOf(nodes uint32) (names []string) {
+func (j *checker) namesOf(nodes uint32) (names []string) {
 	for id := range uint32(32) {
 		switch c := j.r.Connection(id); {
 		case nodes&(1<<id) == 0:
@@ -177,9 +177,9 @@ func (j *judge) namesOf(nodes uint32) (names []string) {
 
 // adviseOnDifferences names the scrub that makes the copies equal. Only a majority decides without an administrator.
 // first is the first range that differs. It is empty if the daemon does not tell it.
-func (j *judge) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority bool, first control.ByteRange) {
+func (j *checker) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority bool, first control.ByteRange) {
 	if s := j.scrubbed.Latest; s != nil && s.State == control.ScrubRunning && (s.Options.Repair || s.Options.Keep != nil) {
-		f.Doing, f.Mending = progressOf(s)+" It repairs the blocks.", true
+		f.Doing, f.SelfHealing = progressOf(s)+" It repairs the blocks.", true
 		f.Advise(nextNothing)
 		return
 	}
@@ -204,17 +204,17 @@ func (j *judge) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority bool,
 				"'urbdadm scrub %[1]s --keep NODE --offset %[2]d --length %[3]d' chooses one for that range alone. ", v.target(), first.Offset, first.Bytes)
 		}
 		f.Advise(fmt.Sprintf("%s%s Find out which node has the right data. %s%sTo overwrite the others with its blocks wherever they differ, run on %s: urbdadm scrub --keep NODE %s",
-			wait, why, j.whatAMendNeeds(), forOne, j.Node, j.r.Name))
+			wait, why, j.repairPreconditions(), forOne, j.Node, j.r.Name))
 	case wait != "":
-		f.Advise(wait + j.whatAMendNeeds() + adviceText(majorityWins, []Command{repair}))
+		f.Advise(wait + j.repairPreconditions() + adviceText(majorityWins, []Command{repair}))
 	default:
 		j.adviseScrubThatWrites(f, majorityWins, repair)
 	}
 }
 
 // adviseScrubThatWrites names a scrub that needs one Primary. It promotes a node for it, unless a promoter does that.
-func (j *judge) adviseScrubThatWrites(f *Finding, introduction string, scrub Command) {
-	switch introduction = j.whatAMendNeeds() + introduction; {
+func (j *checker) adviseScrubThatWrites(f *Finding, introduction string, scrub Command) {
+	switch introduction = j.repairPreconditions() + introduction; {
 	case j.primaries() == 1:
 		f.Advise(introduction, scrub)
 	case j.primaries() == 0 && !j.Service.movesByItself():
@@ -225,12 +225,12 @@ func (j *judge) adviseScrubThatWrites(f *Finding, introduction string, scrub Com
 }
 
 // primaries counts the Primaries in reach.
-func (j *judge) primaries() int {
+func (j *checker) primaries() int {
 	return len(primaryPeers(j.r)) + count(j.r.Info.Role == genl.RolePrimary)
 }
 
-// whatAMendNeeds returns sentences with a blank behind them, or "" if a block can be written now.
-func (j *judge) whatAMendNeeds() string {
+// repairPreconditions returns sentences with a blank behind them, or "" if a block can be written now.
+func (j *checker) repairPreconditions() string {
 	switch j.primaries() {
 	case 0:
 		return "A repair needs one Primary. Leave the promotion to your cluster manager, if you have one. "

@@ -18,24 +18,24 @@ func TestScrubsAndBadSectors(t *testing.T) {
 	ended := func(days int64, blocks ...control.ScrubBlocks) *control.Scrub {
 		return &control.Scrub{State: control.ScrubFinished, Ended: daysAgo(days), Left: uint64(len(blocks)), Blocks: blocks}
 	}
-	at := control.ScrubPlace{Offset: 8192}
-	outvoted, tied := control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Differs: true, Outvoted: 1}, control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Differs: true}
-	lost := control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Unreadable: 3, IsLost: true}
+	at := control.ScrubPosition{Offset: 8192}
+	outvoted, tied := control.ScrubBlocks{ScrubPosition: at, Bytes: 4096, Differs: true, Outvoted: 1}, control.ScrubBlocks{ScrubPosition: at, Bytes: 4096, Differs: true}
+	lost := control.ScrubBlocks{ScrubPosition: at, Bytes: 4096, Unreadable: 3, IsLost: true}
 	repaired, stopped := ended(1, tied), &control.Scrub{State: control.ScrubStopped, Ended: daysAgo(1)}
 	repaired.Options.Repair, repaired.HadPrimary = true, true
 	found := genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8}
 	oddOneOut := func(s scene) { s.onBeta.Stats, s.onGamma.Stats = found, found }
 	badSector := func(s scene) {
-		s.disk.Facts.Unreadable[0], s.disk.Facts.Unreadable[1], s.disk.Facts.UnreadableCount, s.disk.Facts.BadPlaces = 17, 1, 1, 1
+		s.disk.Facts.Unreadable[0], s.disk.Facts.Unreadable[1], s.disk.Facts.UnreadableCount, s.disk.Facts.BadLocations = 17, 1, 1, 1
 	}
 	noPrimary := func(s scene) { s.Info.Role = genl.RoleSecondary }
 	sums := func(known, unlearnt uint64) func(scene) {
 		return func(s scene) {
 			f := &s.disk.Facts
-			s.disk.Stats.Size, f.HasSums, f.SumsAreCounted, f.SumsKnown, f.SumsUnlearnt = 1<<21, true, true, known, unlearnt
+			s.disk.Stats.Size, f.HasChecksums, f.ChecksumsAreCounted, f.ChecksumsKnown, f.ChecksumsMissing = 1<<21, true, true, known, unlearnt
 		}
 	}
-	rot := func(s scene) { s.disk.Facts.RottenRanges, s.disk.Facts.Mismatches = 1, 3 }
+	corrupt := func(s scene) { s.disk.Facts.CorruptRanges, s.disk.Facts.Mismatches = 1, 3 }
 	vouched := outvoted
 	vouched.ByChecksum = true
 	type changes = []func(scene)
@@ -71,7 +71,7 @@ func TestScrubsAndBadSectors(t *testing.T) {
 			kinds: "blocks-differ", says: "the majority may be wrong"},
 
 		{name: "a bad sector waits for a Primary", nodes: 2, changes: changes{badSector, noPrimary}, kinds: "bad-sector", commands: "urbdadm primary r0", says: "at offset 8704", never: "give-up"},
-		{name: "a bad sector was repaired", nodes: 2, changes: changes{func(s scene) { s.disk.Facts.BadPlaces = 3 }}, kinds: "disk-errors", commands: "dmesg"},
+		{name: "a bad sector was repaired", nodes: 2, changes: changes{func(s scene) { s.disk.Facts.BadLocations = 3 }}, kinds: "disk-errors", commands: "dmesg"},
 		{name: "a resync stands at a bad sector", nodes: 2, changes: changes{badSector, scene.resync, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }}, kinds: "bad-sector", says: giveUp},
 		{name: "a resync goes past it", nodes: 2, changes: changes{badSector, scene.resync}, kinds: "resync bad-sector", never: "give-up"},
 		{name: "a disk that is away may have the block", nodes: 2, changes: changes{badSector, func(s scene) { lose(s.beta, genl.Connecting, state.CauseNoAnswer) }},
@@ -83,21 +83,23 @@ func TestScrubsAndBadSectors(t *testing.T) {
 		{name: "an empty volume is protected", nodes: 2, changes: changes{sums(0, 0)}, says: "has lost none (100 %)"},
 		{name: "after a crash", nodes: 2, changes: changes{sums(3<<19, 1<<19)}, says: "75.0 % of the blocks"},
 		{name: "nothing is learnt beside a kernel", nodes: 2, changes: changes{sums(0, 1<<19), func(s scene) { s.beta.Facts.LacksScrubs = true }}, says: "only when it is written"},
-		{name: "corruption was repaired", nodes: 2, changes: changes{sums(8, 0), func(s scene) { s.disk.Facts.BadPlaces, s.disk.Facts.Mismatches, s.disk.Facts.MendedRot = 1, 3, 2 }},
+		{name: "corruption was repaired", nodes: 2, changes: changes{sums(8, 0), func(s scene) {
+			s.disk.Facts.BadLocations, s.disk.Facts.Mismatches, s.disk.Facts.RepairedCorrupt = 1, 3, 2
+		}},
 			kinds: "disk-errors", commands: "dmesg", says: "Corrupt blocks that were repaired: 2"},
-		{name: "the same after a reboot", nodes: 2, changes: changes{sums(8, 0), func(s scene) { s.disk.Facts.MendedRot, s.disk.Facts.LastFault = 48, uint64(now.Unix()-60) }},
+		{name: "the same after a reboot", nodes: 2, changes: changes{sums(8, 0), func(s scene) { s.disk.Facts.RepairedCorrupt, s.disk.Facts.LastFault = 48, uint64(now.Unix()-60) }},
 			kinds: "disk-errors", commands: "dmesg", says: "Corrupt blocks that were repaired: 48"},
-		{name: "the same after two days", nodes: 2, changes: changes{sums(8, 0), func(s scene) { s.disk.Facts.MendedRot, s.disk.Facts.LastFault = 48, uint64(daysAgo(2)) }},
+		{name: "the same after two days", nodes: 2, changes: changes{sums(8, 0), func(s scene) { s.disk.Facts.RepairedCorrupt, s.disk.Facts.LastFault = 48, uint64(daysAgo(2)) }},
 			says: "Corrupt blocks that were repaired: 48"},
-		{name: "checksums were damaged", nodes: 2, changes: changes{sums(8, 0), func(s scene) { s.disk.Facts.DamagedSums, s.disk.Facts.LastFault = 1, uint64(now.Unix()) }},
+		{name: "checksums were damaged", nodes: 2, changes: changes{sums(8, 0), func(s scene) { s.disk.Facts.DamagedChecksums, s.disk.Facts.LastFault = 1, uint64(now.Unix()) }},
 			kinds: "disk-errors", commands: "dmesg", says: "has damaged the checksums"},
 		{name: "one block was written in part", nodes: 2, changes: changes{sums(1<<20, 8)}, says: "99.9 % of the blocks"},
 		{name: "the target's copy comes before zeroes", nodes: 2, changes: changes{badSector, scene.resync, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }}, kinds: "bad-sector",
 			says: "--keep beta --offset 8192' takes it. Only if no copy is of use"},
 		{name: "a finding names its first range", nodes: 2, changes: changes{oddOneOut, func(s scene) { s.onBeta.Stats.FirstFound, s.onBeta.Stats.FirstFoundSize = 16, 8 }},
 			kinds: "blocks-differ", says: "urbdadm scrub r0/0 --keep NODE --offset 8192 --length 4096"},
-		{name: "corruption waits for a Primary", nodes: 2, changes: changes{sums(8, 0), badSector, rot, noPrimary}, kinds: "bad-sector", commands: "urbdadm primary r0", says: "fails its checksum"},
-		{name: "all copies are corrupt", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, changes: changes{sums(8, 0), badSector, rot}, kinds: "bad-sector", says: "--copy-out 8192"},
+		{name: "corruption waits for a Primary", nodes: 2, changes: changes{sums(8, 0), badSector, corrupt, noPrimary}, kinds: "bad-sector", commands: "urbdadm primary r0", says: "fails its checksum"},
+		{name: "all copies are corrupt", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, changes: changes{sums(8, 0), badSector, corrupt}, kinds: "bad-sector", says: "--copy-out 8192"},
 		{name: "a checksum decides between two disks", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, vouched)}, kinds: "blocks-differ", commands: repair},
 	} {
 		s := newScene(c.nodes)
@@ -106,7 +108,7 @@ func TestScrubsAndBadSectors(t *testing.T) {
 		for _, change := range c.changes {
 			change(s)
 		}
-		report := Judge(s.Resource, Context{Node: "alpha", Now: now})
+		report := Evaluate(s.Resource, Context{Node: "alpha", Now: now})
 		var kinds, commands []string
 		for _, f := range report.Findings {
 			kinds = append(kinds, string(f.Kind))

@@ -8,7 +8,7 @@ import (
 
 // This file judges who can read a connection, and who can take the place of a peer.
 
-func (j *judge) secrets() {
+func (j *checker) secrets() {
 	var public, unchecked, guessable, kernels, accepted, unknown, inClear []string
 	for i := range j.r.Connections {
 		c := &j.r.Connections[i]
@@ -19,11 +19,11 @@ func (j *judge) secrets() {
 			unchecked = append(unchecked, c.Net.Name)
 		case f.SecretIsGuessable:
 			guessable = append(guessable, c.Net.Name)
-		case f.TakesAnybody && f.IsKernel:
+		case f.AcceptsAnyPeer && f.IsKernel:
 			kernels = append(kernels, c.Net.Name)
-		case f.TakesAnybody && f.IsAccepted:
+		case f.AcceptsAnyPeer && f.IsAccepted:
 			accepted = append(accepted, c.Net.Name)
-		case f.TakesAnybody && c.Info.State == genl.Connected:
+		case f.AcceptsAnyPeer && c.Info.State == genl.Connected:
 			unknown = append(unknown, c.Net.Name)
 		}
 		if isInClearUnasked(c) {
@@ -49,7 +49,7 @@ func (j *judge) secrets() {
 	}
 }
 
-func (j *judge) unstoredKeys() {
+func (j *checker) unstoredKeys() {
 	facts := &j.r.Facts
 	folderHasFinding := j.needsVotes() && (facts.VotesUnwritable != "" || facts.VotesVolatile != "")
 	if facts.KeysUnstored == "" || folderHasFinding {
@@ -65,7 +65,7 @@ func isInClearUnasked(c *control.Connection) bool {
 	return c.Info.State == genl.Connected && c.Net.TLSIsUnset() && !c.Stats.Encrypted
 }
 
-func (j *judge) weakSecret(level Level, peers []string, flaw, remedy string) {
+func (j *checker) weakSecret(level Level, peers []string, flaw, remedy string) {
 	if len(peers) == 0 {
 		return
 	}

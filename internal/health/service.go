@@ -3,7 +3,7 @@ package health
 import "github.com/urbd/urbd/control/genl"
 
 // service judges what stops the I/O of the whole resource.
-func (j *judge) service() {
+func (j *checker) service() {
 	const risk = "Applications on this node hang. Nothing that was written is lost."
 	r := j.r
 	suspended := func(reason, doing string, causes ...cause) Finding {

@@ -32,9 +32,9 @@ func (s *Service) standbysOf(r *control.Resource) (all standbys) {
 			if note != nil && note.HasFailed {
 				all.failed = append(all.failed, name)
 			}
-		case note.Objection != "":
+		case note.WhyNotReady != "":
 			all.unfit = append(all.unfit, name)
-			all.reasons = append(all.reasons, sentence("On "+name+": "+note.Objection))
+			all.reasons = append(all.reasons, sentence("On "+name+": "+note.WhyNotReady))
 		default:
 			all.reasons = append(all.reasons, fmt.Sprintf("No promoter is ready on %s.", name))
 		}
@@ -44,7 +44,7 @@ func (s *Service) standbysOf(r *control.Resource) (all standbys) {
 
 // standby tells on the service's node that the peers which seem fit are not. A promoter that is missing is left to the
 // health of its own node, because that is so for a moment at each boot.
-func (j *judge) standby(s *Service) {
+func (j *checker) standby(s *Service) {
 	all := s.standbysOf(j.r)
 	if !s.IsHere() || s.isInMaintenance() || s.Mode != servicefile.Run || len(all.ready) > 0 || len(all.unfit) == 0 {
 		return

@@ -13,7 +13,7 @@ import (
 
 // foundByVerify is the finding for blocks that the daemon keeps apart from what a resync owes. It stays while the peer
 // is away. A scrub that has found differences too knows more, because it has compared all disks.
-func (j *judge) foundByVerify(v *volume) {
+func (j *checker) foundByVerify(v *volume) {
 	peers := slices.DeleteFunc(slices.Clone(v.peers), func(p peer) bool { return p.Stats.Found == 0 })
 	if len(peers) == 0 {
 		return
@@ -56,7 +56,7 @@ func whatKeepsBothVersions(p peer) string {
 
 // markedAsDifferent is the finding for bits in the bitmap between two good disks. A verify sets such bits if one of the
 // nodes runs kernel DRBD. They also last from the verifies of early releases.
-func (j *judge) markedAsDifferent(v *volume, p peer) Finding {
+func (j *checker) markedAsDifferent(v *volume, p peer) Finding {
 	f := v.finding(BlocksDiffer, Warning, p.name())
 	f.Reason = fmt.Sprintf("%s of %s are marked as different on %s, as a verify with kernel DRBD or an older urbd leaves them. Both disks count as UpToDate.",
 		prose.Sectors(p.Stats.Owed()), v.target(), p.name())
@@ -67,7 +67,7 @@ func (j *judge) markedAsDifferent(v *volume, p peer) Finding {
 }
 
 // stepsToChoose names the command that makes two disks equal where no scrub can. Only an administrator can decide to run it.
-func (j *judge) stepsToChoose(v *volume, p peer) string {
+func (j *checker) stepsToChoose(v *volume, p peer) string {
 	next := fmt.Sprintf("To overwrite these blocks on %s with those of this node, run on %s: urbdadm invalidate-remote %s --reset-bitmap=no", p.name(), j.Node, v.targetOn(p))
 	overwriteOurs := fmt.Sprintf("run on %s: urbdadm invalidate %s --reset-bitmap=no", j.Node, v.targetOn(p))
 	if p.primary() {
@@ -89,12 +89,12 @@ func (j *judge) stepsToChoose(v *volume, p peer) string {
 	return next
 }
 
-func (j *judge) cutVerify(v *volume, p peer) {
-	if p.Facts.CutVerifyBegun == 0 || p.Info.ReplState.Verifying() || p.client() || v.client() {
+func (j *checker) cutVerify(v *volume, p peer) {
+	if p.Facts.InterruptedVerifyBegun == 0 || p.Info.ReplState.Verifying() || p.client() || v.client() {
 		return
 	}
 	f := v.finding(VerifyCutShort, Warning, p.name())
-	f.Reason = fmt.Sprintf("The verify of %s with %s that began at %s was cut short.", v.target(), p.name(), prose.Date(p.Facts.CutVerifyBegun))
+	f.Reason = fmt.Sprintf("The verify of %s with %s that began at %s was cut short.", v.target(), p.name(), prose.Date(p.Facts.InterruptedVerifyBegun))
 	f.Doing, f.Risk = "The daemon does not take a verify up again.", "A part of the volume was not compared."
 	f.causes = []cause{absence.about(p.name()), ofKind(NoDisk, OldData, NoGoodData).of(v), ofKind(PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled).about(p.name()).of(v)}
 	f.Advise("", j.adm("verify", "--start=0", v.targetOn(p)))

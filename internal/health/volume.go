@@ -50,7 +50,7 @@ func (p peer) followsPrimary() bool {
 }
 
 // hangs reports whether the peer has owed an answer for so long that its disk may be dead.
-func (p peer) hangs() bool { return milliseconds(p.Facts.SilentMs) >= RequestPatience }
+func (p peer) hangs() bool { return milliseconds(p.Facts.SilentMs) >= RequestWarnAfter }
 
 // client reports whether the peer is meant to have no disk.
 func (p peer) client() bool {
@@ -120,7 +120,7 @@ func (v *volume) finding(kind Kind, level Level, peer string) Finding {
 	return Finding{Kind: kind, Level: level, Volume: &number, Peer: peer, Doing: doingNothing, Risk: v.risk()}
 }
 
-func (j *judge) volume(v *volume) {
+func (j *checker) volume(v *volume) {
 	j.lostWrites(v)
 	j.waitingIO(v)
 	j.slowDisk(v)
@@ -146,7 +146,7 @@ func (j *judge) volume(v *volume) {
 }
 
 // peerDisk names the disk of a peer, with its path if that is known.
-func (j *judge) peerDisk(v *volume, p peer) string {
+func (j *checker) peerDisk(v *volume, p peer) string {
 	if j.PeerDisk != nil {
 		if path := j.PeerDisk(v.resource, p.name(), v.Volume); path != "" {
 			return p.name() + "'s disk " + path
@@ -155,22 +155,22 @@ func (j *judge) peerDisk(v *volume, p peer) string {
 	return p.name() + "'s disk"
 }
 
-func (j *judge) waitingIO(v *volume) {
+func (j *checker) waitingIO(v *volume) {
 	request, disk := milliseconds(v.Facts.RequestWaitsMs), milliseconds(v.Facts.DiskWaitsMs)
 	if i := &j.r.Info; i.Susp || i.SuspQuorum || i.SuspNoD || i.SuspFen {
 		request = 0 // The suspension is the finding.
 	}
 	waits := max(request, disk)
-	if waits < RequestPatience {
+	if waits < RequestWarnAfter {
 		return
 	}
 	f := v.finding(IOWaits, Warning, "")
-	if waits >= RequestLimit {
+	if waits >= RequestCriticalAfter {
 		f.Level = Critical
 	}
 	f.Risk = "Applications hang until the request is answered. Nothing that was written is lost."
 	// A request may have waited for one thing after the other, so its cause can be younger than itself.
-	suspicious := min(waits/2, RequestPatience)
+	suspicious := min(waits/2, RequestWarnAfter)
 	silent := slices.IndexFunc(v.peers, func(p peer) bool { return milliseconds(p.Facts.SilentMs) >= suspicious })
 	switch {
 	case disk >= suspicious:
@@ -204,7 +204,7 @@ func (j *judge) waitingIO(v *volume) {
 
 // suspect names what a silent peer may wait for. TCP tells whether the network has done its part. A peer that has no
 // request of ours owes word that it has stored a vote or a generation.
-func (j *judge) suspect(v *volume, p peer) string {
+func (j *checker) suspect(v *volume, p peer) string {
 	const votes = "folder of votes, /var/lib/urbd"
 	what := j.peerDisk(v, p)
 	switch {
@@ -224,7 +224,7 @@ func (j *judge) suspect(v *volume, p peer) string {
 }
 
 // adviseOnHungDisk says whether to let go of a disk that does not answer. That changes nothing on the disk.
-func (j *judge) adviseOnHungDisk(v *volume, f *Finding) {
+func (j *checker) adviseOnHungDisk(v *volume, f *Finding) {
 	detach := j.adm("detach", "--force", v.target())
 	held := v.names(func(p peer) bool { return !p.client() && j.isHeldByDisk(p.conn) })
 	switch {
@@ -238,7 +238,7 @@ func (j *judge) adviseOnHungDisk(v *volume, f *Finding) {
 	}
 }
 
-func (j *judge) lostWrites(v *volume) {
+func (j *checker) lostWrites(v *volume) {
 	if !v.Facts.WritesLost {
 		return
 	}
@@ -250,7 +250,7 @@ func (j *judge) lostWrites(v *volume) {
 	j.add(f)
 }
 
-func (j *judge) ownDisk(v *volume) {
+func (j *checker) ownDisk(v *volume) {
 	f := v.finding(NoDisk, Warning, "")
 	switch state := v.Info.DiskState; {
 	case v.good() || v.client():
@@ -263,7 +263,7 @@ func (j *judge) ownDisk(v *volume) {
 		f.Advise(fmt.Sprintf("Look for errors of the disk with dmesg. A new disk needs 'urbdadm create-md %s' first; 'urbdadm apply' does all steps of a replacement.", v.target()), j.adm("attach", v.target()))
 	case state < genl.Inconsistent:
 		f.Reason = fmt.Sprintf("The disk of %s is %v.", v.target(), state)
-		f.Doing, f.Mending = "The daemon attaches or detaches the disk.", true
+		f.Doing, f.SelfHealing = "The daemon attaches or detaches the disk.", true
 		f.Advise(nextNothing)
 	case len(v.goodPeers()) == 0 || slices.ContainsFunc(v.peers, func(p peer) bool { return isTarget(p.Info.ReplState) }):
 		return // The lack of good data, or the resync, is the finding.
@@ -274,13 +274,13 @@ func (j *judge) ownDisk(v *volume) {
 		f.Advise("If the disk has had I/O errors, replace it.", j.dmesg())
 		f.causes, f.effect = []cause{replacement, absence, ofKind(ReplacedPrimary)}, fmt.Sprintf("The data of %s on this node stay %v until then.", v.target(), state)
 	}
-	if state := v.Info.DiskState; f.Kind == NoDisk && !f.Mending && len(v.goodPeers()) > 0 && state == genl.Diskless {
+	if state := v.Info.DiskState; f.Kind == NoDisk && !f.SelfHealing && len(v.goodPeers()) > 0 && state == genl.Diskless {
 		f.Doing = "The daemon reads and writes the volume through " + prose.List(v.goodPeers(), "and") + "."
 	}
 	j.add(f)
 }
 
-func (j *judge) noGoodData(v *volume) {
+func (j *checker) noGoodData(v *volume) {
 	if v.reachesGoodData() {
 		return
 	}
@@ -298,7 +298,7 @@ func (j *judge) noGoodData(v *volume) {
 		f.Advise(fmt.Sprintf("%s has data.", withData[0]), j.askOn(withData[0]))
 	case len(v.awayDisks()) > 0:
 		f.Advise(fmt.Sprintf("Bring %s back.", prose.List(v.awayDisks(), "or")))
-		f.lastResort = j.forcingThisNode()
+		f.lastResort = j.forceAdvice()
 	case len(v.away()) > 0 && len(withData) > 0: // A Primary without a disk keeps the disks from knowing that they are current.
 		f.Advise(fmt.Sprintf("Bring %s back.", prose.List(v.away(), "or")))
 		f.causes = append(f.causes, absence)
@@ -312,7 +312,7 @@ func (j *judge) noGoodData(v *volume) {
 }
 
 // peerVolume judges the volume on a peer that is connected.
-func (j *judge) peerVolume(v *volume, p peer) {
+func (j *checker) peerVolume(v *volume, p peer) {
 	repl, disk := p.Info.ReplState, p.Info.DiskState
 	if repl > genl.Established {
 		j.resync(v, p)
@@ -354,7 +354,7 @@ func (j *judge) peerVolume(v *volume, p peer) {
 const NoticeableRoom = 4 << 11
 
 // size says why a volume is smaller than its disk here.
-func (j *judge) size(v *volume) {
+func (j *checker) size(v *volume) {
 	size, room := v.Stats.Size, v.Facts.Room
 	if size == 0 || room < size+NoticeableRoom {
 		return

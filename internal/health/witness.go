@@ -14,12 +14,12 @@ import (
 
 const askWitness = "The witness has a log of its own, which is 'journalctl -u urbd-witness' there under systemd."
 
-func (j *judge) isWitness(name string) bool {
+func (j *checker) isWitness(name string) bool {
 	return slices.ContainsFunc(j.r.Connections, func(c control.Connection) bool { return c.Net.Name == name && c.Net.Witness != "" })
 }
 
-// spareWitness takes the commands for the witness out of a finding, because all commands are those of a server.
-func (j *judge) spareWitness(f *Finding) {
+// dropWitnessCommands takes the commands for the witness out of a finding, because all commands are those of a server.
+func (j *checker) dropWitnessCommands(f *Finding) {
 	kept := slices.DeleteFunc(slices.Clone(f.Commands), func(c Command) bool { return j.isWitness(c.Node) })
 	if len(kept) < len(f.Commands) {
 		f.Next = strings.Replace(f.Next, adviceText("", f.Commands), adviceText(askWitness, kept), 1)
@@ -28,7 +28,7 @@ func (j *judge) spareWitness(f *Finding) {
 }
 
 // voteFolders says where some nodes keep their votes.
-func (j *judge) voteFolders(names []string) string {
+func (j *checker) voteFolders(names []string) string {
 	var folders []string
 	servers := slices.DeleteFunc(slices.Clone(names), j.isWitness)
 	if len(servers) > 0 {
@@ -55,7 +55,7 @@ func witnessRemedy(c *control.Connection) remedy {
 }
 
 // witnessOnServer warns of a witness that would be lost together with a server.
-func (j *judge) witnessOnServer() {
+func (j *checker) witnessOnServer() {
 	for i := range j.r.Connections {
 		c := &j.r.Connections[i]
 		if !c.Facts.IsLocalWitness && !c.Facts.HostsWitness {

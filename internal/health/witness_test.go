@@ -18,7 +18,9 @@ func TestAWitnessGetsNoAdviceForAServer(t *testing.T) {
 	troubles := []func(scene){
 		func(s scene) { s.Info.Role = genl.RolePrimary },
 		func(s scene) { s.disk.Info.HasQuorum = false },
-		func(s scene) { s.disk.Stats.Promise, s.disk.Stats.NoRecord = "drbd", "a first record needs all nodes" },
+		func(s scene) {
+			s.disk.Stats.Guarantee, s.disk.Stats.NoRecord = "drbd", "a first record needs all nodes"
+		},
 		func(s scene) { s.onGamma.Facts.VoteUnstored = true },
 		func(s scene) { s.onGamma.Facts.VoteUnstored, s.onBeta.Facts.VoteUnstored = true, true },
 		func(s scene) { s.onGamma.Facts.VoteLost = true },
@@ -42,7 +44,7 @@ func TestAWitnessGetsNoAdviceForAServer(t *testing.T) {
 			first(s)
 			second(s)
 			texts := []string{NextStepFor(s.Name, s.gamma)}
-			for _, f := range s.judge().Findings {
+			for _, f := range s.checker().Findings {
 				texts = append(texts, f.Reason, f.Risk, f.Next, adviceText("", f.Commands))
 			}
 			for _, text := range texts {
@@ -70,7 +72,7 @@ func TestAReplacedServerIsToldToCleanUp(t *testing.T) {
 	s := newScene(3)
 	s.gamma.Net.Witness = "far:7788"
 	lose(s.gamma, genl.Connecting, state.CauseWitnessRefuses)
-	if got := adviceOf(s.judge()); !strings.HasPrefix(got, "If this server has been removed or replaced, run 'urbdadm destroy r0' here") {
+	if got := adviceOf(s.checker()); !strings.HasPrefix(got, "If this server has been removed or replaced, run 'urbdadm destroy r0' here") {
 		t.Errorf("the next step is %q", got)
 	}
 }

@@ -10,13 +10,13 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/notify/notifyfile"
-	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/notify/sender"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
@@ -24,7 +24,7 @@ import (
 type step string
 
 const (
-	stepLook    step = "look"
+	stepStatus  step = "look"
 	stepCheck   step = "check" // Say whether the unit could send by Settings.
 	stepInstall step = "install"
 	stepTest    step = "test"
@@ -58,7 +58,7 @@ func (q *request) do(ctx context.Context, r *reply) error {
 	switch {
 	case q.Settings != nil && q.Settings.Check() != nil:
 		return q.Settings.Check()
-	case q.Do == stepLook:
+	case q.Do == stepStatus:
 		return nil
 	case q.Do == stepCheck && q.Settings != nil:
 		return check(ctx, q.Settings)
@@ -81,7 +81,7 @@ func hasUnit(ctx context.Context) (bool, error) {
 }
 
 func check(ctx context.Context, s *notifyfile.Settings) error {
-	for _, w := range teller.Ways(s) {
+	for _, w := range sender.Channels(s) {
 		if err := w.Check(); err != nil {
 			return fmt.Errorf("messages %s cannot be sent: %w", w.Name, err)
 		}
@@ -94,7 +94,7 @@ func check(ctx context.Context, s *notifyfile.Settings) error {
 
 // install stops the unit first, so that none runs with the old settings. If it gets no further, health says so.
 func install(ctx context.Context, s *notifyfile.Settings) error {
-	if old, _ := notifyfile.Read(notifyfile.Path()); !reflect.DeepEqual(old, s) || !notifyfile.IsAtWork() {
+	if old, _ := notifyfile.Read(notifyfile.Path()); !reflect.DeepEqual(old, s) || !notifyfile.IsRunning() {
 		if err := stop(ctx); err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func install(ctx context.Context, s *notifyfile.Settings) error {
 			return err
 		}
 	}
-	if err := atomicfile.MakeDir(filepath.Dir(bookPath())); err != nil {
+	if err := atomicfile.MakeDir(filepath.Dir(statePath())); err != nil {
 		return err
 	}
 	if err := systemd.Enable(ctx, notifyfile.Unit); err != nil {
@@ -113,7 +113,7 @@ func install(ctx context.Context, s *notifyfile.Settings) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for !notifyfile.IsAtWork() {
+	for !notifyfile.IsRunning() {
 		if pause.For(ctx, 20*time.Millisecond) != nil {
 			return errors.New("the unit has not begun its work. 'journalctl -u urbd-notify' says why")
 		}
@@ -139,9 +139,9 @@ func test(ctx context.Context, r *reply) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, teller.TestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, sender.TestTimeout)
 	defer cancel()
-	var result teller.TestResult
+	var result sender.TestResult
 	if err := unixsock.Call(ctx, socketPath(), struct{}{}, &result); err != nil {
 		return fmt.Errorf("the unit urbd-notify has sent no test (%w). Run 'systemctl restart urbd-notify' there", err)
 	}
@@ -165,11 +165,11 @@ func remove(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, due := range kept.MessagesDue.Find(folders.VarLib, "") {
+	for _, due := range statefile.MessagesDue.Find(folders.VarLib, "") {
 		if err := atomicfile.Remove(due.Path); err != nil {
 			return err
 		}
 	}
-	return errors.Join(atomicfile.RemoveVolatile(socketPath()), atomicfile.RemoveVolatile(bookCopyPath()),
-		atomicfile.Remove(bookPath()), atomicfile.Remove(notifyfile.Path()))
+	return errors.Join(atomicfile.RemoveVolatile(socketPath()), atomicfile.RemoveVolatile(stateCopyPath()),
+		atomicfile.Remove(statePath()), atomicfile.Remove(notifyfile.Path()))
 }

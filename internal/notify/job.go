@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/internal/notify/notifyfile"
-	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/notify/sender"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 )
@@ -42,7 +42,7 @@ func (j *Job) reach(host string) error {
 		return err
 	}
 	n := &node{Session: s}
-	if err := n.ask(request{Do: stepLook}); err != nil {
+	if err := n.ask(request{Do: stepStatus}); err != nil {
 		_ = s.Close() // err says more.
 		return err
 	}
@@ -70,7 +70,7 @@ func (j *Job) Set(s *notifyfile.Settings) error {
 	if err := j.change(request{Do: stepInstall, Settings: s}); err != nil || j.DryRun {
 		return err
 	}
-	fmt.Fprint(j.Out, teller.DescribeURL(s))
+	fmt.Fprint(j.Out, sender.DescribeURL(s))
 	fmt.Fprintln(j.Out, "'urbdadm notify test' has each node send a test.")
 	return nil
 }
@@ -87,16 +87,16 @@ func (j *Job) Remove() error {
 func (j *Job) change(q request) error {
 	for _, n := range j.nodes {
 		if j.DryRun {
-			fmt.Fprintf(j.Out, "%s would send %s.\n", n.Host, teller.Describe(q.Settings))
+			fmt.Fprintf(j.Out, "%s would send %s.\n", n.Host, sender.Describe(q.Settings))
 			continue
 		}
 		before := n.Settings
 		if err := n.ask(q); err != nil {
 			return fmt.Errorf("%w. Repeat the command when that is fixed", err)
 		}
-		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, teller.Describe(q.Settings))
-		if before != nil && teller.Describe(before) != teller.Describe(q.Settings) {
-			fmt.Fprintf(j.Out, "  So far it has sent %s.\n", teller.Describe(before))
+		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, sender.Describe(q.Settings))
+		if before != nil && sender.Describe(before) != sender.Describe(q.Settings) {
+			fmt.Fprintf(j.Out, "  So far it has sent %s.\n", sender.Describe(before))
 		}
 	}
 	return nil
@@ -124,7 +124,7 @@ func (j *Job) onEach(do func(*node) bool) (isWell bool) {
 // Show prints what each node sends.
 func (j *Job) Show() error {
 	isWell := j.onEach(func(n *node) bool {
-		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, teller.Describe(n.Settings))
+		fmt.Fprintf(j.Out, "%s sends %s.\n", n.Host, sender.Describe(n.Settings))
 		return len(n.Problems) == 0
 	})
 	switch {
@@ -135,7 +135,7 @@ func (j *Job) Show() error {
 	case j.nodes[0].Settings == nil:
 		fmt.Fprintln(j.Out, "'urbdadm help notify' says how to set them up.")
 	}
-	fmt.Fprint(j.Out, teller.DescribeURL(j.nodes[0].Settings))
+	fmt.Fprint(j.Out, sender.DescribeURL(j.nodes[0].Settings))
 	return nil
 }
 
@@ -148,7 +148,7 @@ func (j *Job) Test() error {
 			return false
 		}
 		if j.DryRun {
-			fmt.Fprintf(j.Out, "%s would test its %s.\n", n.Host, teller.Describe(n.Settings))
+			fmt.Fprintf(j.Out, "%s would test its %s.\n", n.Host, sender.Describe(n.Settings))
 			return true
 		}
 		if err := n.ask(request{Do: stepTest}); err != nil {
@@ -159,10 +159,10 @@ func (j *Job) Test() error {
 			fmt.Fprintf(j.Out, "%s runs urbd %v, which sends the test from a login. Its unit may fail where the test succeeds.\n", n.Host, n.Level)
 		}
 		isWell := true
-		for i, w := range teller.Ways(n.Settings) {
+		for i, w := range sender.Channels(n.Settings) {
 			if i < len(n.Failures) && n.Failures[i] != "" {
 				fmt.Fprintf(j.Out, "%s could not send a test %s: %s.\n", n.Host, w.Name, n.Failures[i])
-				isWell, advice = false, teller.ProxyAdvice(n.Settings)
+				isWell, advice = false, sender.ProxyAdvice(n.Settings)
 			} else {
 				fmt.Fprintf(j.Out, "%s has sent a test %s.\n", n.Host, w.Name)
 			}
@@ -196,7 +196,7 @@ func (j *Job) Spread(staying []string) (err error) {
 		}
 		failure := n.ask(request{Do: stepInstall, Settings: s})
 		if failure == nil {
-			fmt.Fprintf(j.Out, "%s has got the settings for %s.\n", n.Host, teller.Describe(s))
+			fmt.Fprintf(j.Out, "%s has got the settings for %s.\n", n.Host, sender.Describe(s))
 			failure = n.ask(request{Do: stepCheck, Settings: s})
 		}
 		err = errors.Join(err, failure)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/allnodes"
-	"github.com/urbd/urbd/internal/notify/news"
+	"github.com/urbd/urbd/internal/notify/alerts"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -34,22 +34,22 @@ var (
 		health.VerifyCutShort, health.BadNetwork, health.UnstableLink, health.SecretUntried, health.WeakSecret}
 )
 
-// lookOf turns the judgement of a node into a look.
-func lookOf(report *health.NodeReport) news.Look {
-	var sights []news.Sight
+// pollOf turns the judgement of a node into a look.
+func pollOf(report *health.NodeReport) alerts.Poll {
+	var observations []alerts.Observation
 	if len(report.Problems) > 0 {
-		level := news.Warning
+		level := alerts.Warning
 		if len(report.Resources) == 0 { // Otherwise the level may be that of a resource.
-			level = news.Level(report.Level)
+			level = alerts.Level(report.Level)
 		}
-		sights = append(sights, news.Sight{Topic: nodeProblem + " " + report.Node, Level: level,
-			Story: news.Story{Kind: nodeProblem, About: report.Node, Reason: strings.Join(report.Problems, " ")}})
+		observations = append(observations, alerts.Observation{Topic: nodeProblem + " " + report.Node, Level: level,
+			Details: alerts.Details{Kind: nodeProblem, About: report.Node, Reason: strings.Join(report.Problems, " ")}})
 	}
 	isUp, explained, isAbsent := map[string]bool{}, map[[2]string]bool{}, map[[2]string]bool{}
 	for _, r := range report.Resources {
 		isUp[r.Name] = r.Role != ""
 		for _, f := range r.Findings {
-			sights = append(sights, sightsOf(report.Node, r.Name, &f)...)
+			observations = append(observations, observationsOf(report.Node, r.Name, &f)...)
 			for _, peer := range f.AllPeers() {
 				isAbsent[[2]string{r.Name, peer}] = isAbsent[[2]string{r.Name, peer}] || ofPeer[f.Kind] == "absent"
 			}
@@ -58,7 +58,7 @@ func lookOf(report *health.NodeReport) news.Look {
 			}
 		}
 	}
-	return news.Look{Sights: sights, Hides: func(s news.Story) bool {
+	return alerts.Poll{Observations: observations, Hides: func(s alerts.Details) bool {
 		if up, isListed := isUp[s.Resource]; isListed {
 			isUntold := slices.Contains(toldByPeer, health.Kind(s.Kind)) && isAbsent[[2]string{s.Resource, s.About}]
 			return !up || isUntold || explained[[2]string{s.Resource, s.Kind}]
@@ -67,8 +67,8 @@ func lookOf(report *health.NodeReport) news.Look {
 	}}
 }
 
-// sightsOf has a sight for each peer of a finding, because peers come back one by one.
-func sightsOf(node, resource string, f *health.Finding) (sights []news.Sight) {
+// observationsOf has a sight for each peer of a finding, because peers come back one by one.
+func observationsOf(node, resource string, f *health.Finding) (observations []alerts.Observation) {
 	peers := f.AllPeers()
 	if len(peers) == 0 {
 		peers = []string{""}
@@ -96,21 +96,21 @@ func sightsOf(node, resource string, f *health.Finding) (sights []news.Sight) {
 		if f.Volume != nil && f.Kind != health.VotesUnwritable {
 			target = fmt.Sprint(resource, "/", *f.Volume)
 		}
-		sights = append(sights, news.Sight{Topic: target + " " + subject, Level: news.Level(f.Level),
-			Story: news.Story{Resource: resource, Kind: string(f.Kind), About: about, Reason: f.Reason, Risk: f.Risk, Next: f.Next}})
+		observations = append(observations, alerts.Observation{Topic: target + " " + subject, Level: alerts.Level(f.Level),
+			Details: alerts.Details{Resource: resource, Kind: string(f.Kind), About: about, Reason: f.Reason, Risk: f.Risk, Next: f.Next}})
 	}
-	return sights
+	return observations
 }
 
 // lastMove returns the last move in the history of a service, if it has one.
-func lastMove(resource string, h servicefile.History) []news.Sight {
+func lastMove(resource string, h servicefile.History) []alerts.Observation {
 	for i := len(h) - 1; i > 0; i-- {
 		from, to := h[i-1], h[i]
 		if from.Node == to.Node {
 			continue
 		}
-		return []news.Sight{{Topic: resource + " " + serviceMoved, Level: news.Warning, Count: max(to.Moves, 1), At: news.Time(to.Began+1) * 1000,
-			Story: news.Story{Resource: resource, Kind: serviceMoved, About: to.Node,
+		return []alerts.Observation{{Topic: resource + " " + serviceMoved, Level: alerts.Warning, Count: max(to.Moves, 1), At: alerts.Time(to.Began+1) * 1000,
+			Details: alerts.Details{Resource: resource, Kind: serviceMoved, About: to.Node,
 				Reason: fmt.Sprintf("The service has moved from %s to %s at %s, which is its move number %d. Why it left: %s.",
 					from.Node, to.Node, prose.DateWithZone(to.Began), to.Moves, strings.TrimSuffix(cmp.Or(from.Why, "that is not known"), ".")),
 				Next: fmt.Sprintf("'urbdadm service %s history' lists all moves.", resource)}}}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/notify/news"
+	"github.com/urbd/urbd/internal/notify/alerts"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -26,7 +26,7 @@ func TestOneCauseHasOneTopic(t *testing.T) {
 		{health.Finding{Kind: health.DiskErrors}, health.Finding{Kind: health.DiskErrors}, false},
 		{health.Finding{Kind: health.Certificate, Peer: "beta"}, health.Finding{Kind: health.Certificate, Peer: "alpha"}, false},
 	} {
-		if a, b := sightsOf("alpha", "r0", &c.alpha)[0].Topic, sightsOf("beta", "r0", &c.beta)[0].Topic; (a == b) != c.isSame {
+		if a, b := observationsOf("alpha", "r0", &c.alpha)[0].Topic, observationsOf("beta", "r0", &c.beta)[0].Topic; (a == b) != c.isSame {
 			t.Errorf("alpha has the topic %q, and beta %q", a, b)
 		}
 	}
@@ -46,17 +46,17 @@ func TestWhatIsNotSeenHasNotAlwaysEnded(t *testing.T) {
 		"down":          {health.NodeReport{Resources: []health.Report{health.Down("alpha", "r0", health.Warning)}}, true},
 		"a consequence": {health.NodeReport{Resources: up(health.Finding{Kind: health.NoDisk, Consequences: []health.Kind{health.DiskErrors}})}, true},
 	} {
-		if lookOf(&c.report).Hides(news.Story{Resource: "r0", Kind: string(health.DiskErrors)}) != c.hides {
+		if pollOf(&c.report).Hides(alerts.Details{Resource: "r0", Kind: string(health.DiskErrors)}) != c.hides {
 			t.Errorf("%s: want hidden to be %v", name, c.hides)
 		}
 	}
 }
 
-func TestThePeerThatLeavesIsNotMended(t *testing.T) {
-	look := lookOf(&health.NodeReport{Resources: []health.Report{{Name: "r0", Role: "Primary", Findings: []health.Finding{{Kind: health.NotConnected, Peer: "beta"}}}}})
+func TestThePeerThatLeavesDoesNotEndItsFindings(t *testing.T) {
+	poll := pollOf(&health.NodeReport{Resources: []health.Report{{Name: "r0", Role: "Primary", Findings: []health.Finding{{Kind: health.NotConnected, Peer: "beta"}}}}})
 	for about, want := range map[string]bool{"beta": true, "gamma": false} {
 		for _, kind := range []health.Kind{health.VotesUnwritable, health.PeerNoDisk} {
-			if look.Hides(news.Story{Resource: "r0", Kind: string(kind), About: about}) != want {
+			if poll.Hides(alerts.Details{Resource: "r0", Kind: string(kind), About: about}) != want {
 				t.Errorf("%s of %s: want hidden to be %v", kind, about, want)
 			}
 		}
@@ -64,12 +64,12 @@ func TestThePeerThatLeavesIsNotMended(t *testing.T) {
 }
 
 func TestARestartIsNoMove(t *testing.T) {
-	h := servicefile.History{}.Follow(servicefile.Stay{Node: "alpha", Began: 1}).Follow(servicefile.Stay{Node: "alpha", Began: 2, Why: "its unit has failed"})
+	h := servicefile.History{}.Append(servicefile.Tenure{Node: "alpha", Began: 1}).Append(servicefile.Tenure{Node: "alpha", Began: 2, Why: "its unit has failed"})
 	if got := lastMove("r0", h); got != nil {
 		t.Errorf("got %+v", got)
 	}
-	got := lastMove("r0", h.Follow(servicefile.Stay{Node: "beta", Began: 3}).Follow(servicefile.Stay{Node: "beta", Began: 4}))
-	if len(got) != 1 || got[0].Count != 1 || !strings.Contains(got[0].Story.Reason, "from alpha to beta") || !strings.Contains(got[0].Story.Reason, "its unit has failed") {
+	got := lastMove("r0", h.Append(servicefile.Tenure{Node: "beta", Began: 3}).Append(servicefile.Tenure{Node: "beta", Began: 4}))
+	if len(got) != 1 || got[0].Count != 1 || !strings.Contains(got[0].Details.Reason, "from alpha to beta") || !strings.Contains(got[0].Details.Reason, "its unit has failed") {
 		t.Errorf("got %+v", got)
 	}
 }

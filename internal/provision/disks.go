@@ -14,12 +14,12 @@ import (
 
 // This file decides which new disks get checksums. They never make a disk too small, so no refusal depends on them.
 
-// largestSectorWithSums is the size of the block that one checksum covers.
-const largestSectorWithSums = 4096
+// maxChecksumSector is the size of the block that one checksum covers.
+const maxChecksumSector = 4096
 
 // ChecksumRequestFor returns the wish for a disk whose volume needs so many bytes, or nil if it is to have no checksums.
 func (s *Spec) ChecksumRequestFor(data, meta *protocol.DiskFacts, needs uint64) *protocol.ChecksumRequest {
-	if s.DeclinesSums || data == nil || meta != nil || data.Sector > largestSectorWithSums {
+	if s.NoChecksums || data == nil || meta != nil || data.Sector > maxChecksumSector {
 		return nil
 	}
 	return &protocol.ChecksumRequest{Needs: needs}
@@ -28,14 +28,14 @@ func (s *Spec) ChecksumRequestFor(data, meta *protocol.DiskFacts, needs uint64) 
 // DescribeChecksums is the line of a plan about the checksums of a new disk.
 func (s *Spec) DescribeChecksums(disk string, w *protocol.ChecksumRequest, shape md.Shape) string {
 	switch {
-	case s.DeclinesSums:
+	case s.NoChecksums:
 		return disk + " gets no checksums."
 	case w == nil:
 		return disk + " gets no checksums. They need the meta data on the same disk, and sectors of at most 4 KiB."
 	case w.DataCapacity(shape) != 0:
 		return disk + " gets checksums, by which it notices a block that has changed silently."
 	}
-	enough, err := mdfile.CapacityForSums(shape, unit.SectorsOf(w.Needs))
+	enough, err := mdfile.CapacityForChecksums(shape, unit.SectorsOf(w.Needs))
 	if err != nil || enough == shape.Capacity {
 		return disk + " is too small for checksums."
 	}

@@ -25,15 +25,15 @@ type Spec struct {
 
 	Options []config.Setting // For init. They win over its own, and over those of a backup.
 
-	DeclinesSums bool // New disks get no checksums.
-	KeepsRoom    bool // For apply: the space by which the volume grows is not zeroed.
+	NoChecksums   bool // New disks get no checksums.
+	KeepsNewSpace bool // For apply: the space by which the volume grows is not zeroed.
 
-	Witness *WantedWitness // It is nil without --witness. apply then keeps the witness that there is.
+	Witness *WitnessSpec // It is nil without --witness. apply then keeps the witness that there is.
 
 	Overwritten []string // For apply without Nodes: the hosts of the file whose new disks may hold data.
 
-	From         *Origin // It is nil unless the resource starts from a backup.
-	ExtraVolumes []*Spec // With From, one for each volume after the first. Each has the nodes that have disks.
+	From         *BackupSource // It is nil unless the resource starts from a backup.
+	ExtraVolumes []*Spec       // With From, one for each volume after the first. Each has the nodes that have disks.
 }
 
 // Node is one machine of a Spec.
@@ -48,7 +48,7 @@ type Node struct {
 
 var (
 	// ssh may put user and host into the shell command of a ProxyCommand, so they are plain words.
-	SshHost  = pattern.Lazy(`^([A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9_][A-Za-z0-9_.:-]*$`)
+	SSHHost  = pattern.Lazy(`^([A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9_][A-Za-z0-9_.:-]*$`)
 	NodeName = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 )
 
@@ -88,7 +88,7 @@ func parseNodes(args []string) (*Spec, error) {
 }
 
 // ParseSpecFromBackup is ParseSpec for a backup, which may have several volumes. Each node with a disk is named once for each.
-func ParseSpecFromBackup(args []string, from *Origin) (*Spec, error) {
+func ParseSpecFromBackup(args []string, from *BackupSource) (*Spec, error) {
 	if len(args) < 2 {
 		return nil, errors.New("name the resource and its nodes, as in 'init demo alpha:/dev/sdb --from /var/backups/demo'")
 	}
@@ -154,7 +154,7 @@ func parseNode(arg string) (*Node, error) {
 	} else if n.Host, ok = strings.CutSuffix(arg, ":none"); !ok {
 		return nil, fmt.Errorf("%q is neither HOST:/dev/DISK nor HOST:none: write it as in alpha:/dev/sdb", arg)
 	}
-	if !SshHost().MatchString(n.Host) {
+	if !SSHHost().MatchString(n.Host) {
 		return nil, fmt.Errorf("%q is no host name: use a name or an address that ssh knows, perhaps with 'root@' before it", n.Host)
 	}
 	return n, checkPath(n.Disk)
@@ -281,10 +281,10 @@ func (s *Spec) SetOption(arg string) error {
 	return fmt.Errorf("%q is not NAME=VALUE: name an option of the sections options, net or disk other than shared-secret, as in auto-promote=no", arg)
 }
 
-// Origin is the backup from which a resource starts anew.
-type Origin struct {
-	Place    backup.Place
-	State    string // Without it, the state is that of an unfinished run, or else the newest.
+// BackupSource is the backup from which a resource starts anew.
+type BackupSource struct {
+	Location backup.Destination
+	Backup   string // Without it, the state is that of an unfinished run, or else the newest.
 	DataOnly bool   // The state's configuration, service and schedule are not looked at.
 	Progress func(step string, done, total int64)
 }

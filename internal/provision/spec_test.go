@@ -15,7 +15,7 @@ func TestParseNewStart(t *testing.T) {
 		"r0 a:none":                                     "needs a disk",
 		"r0 a:/dev/x b:none":                            "at least two nodes",
 	} {
-		_, err := ParseSpecFromBackup(strings.Fields(line), &Origin{})
+		_, err := ParseSpecFromBackup(strings.Fields(line), &BackupSource{})
 		expectError(t, line, err, want)
 	}
 }

@@ -21,8 +21,8 @@ import (
 // This file has what init, apply and destroy share about a witness. A witness has no file and no agent. The servers tell it of
 // the resource when they connect, so all steps are theirs.
 
-// WantedWitness is what the option --witness asks for.
-type WantedWitness struct {
+// WitnessSpec is what the option --witness asks for.
+type WitnessSpec struct {
 	Address string // It is empty if the resource shall have no witness.
 	Token   link.Token
 	Force   bool // A witness is replaced although the servers are not connected with each other.
@@ -42,7 +42,7 @@ const (
 var ErrNoPair = errors.New("a witness is the third vote of exactly two nodes, which both have a disk. Name two such nodes, or do without the witness")
 
 // Check asks the witness whether it would take the resource. That changes nothing.
-func (w *WantedWitness) Check() error {
+func (w *WitnessSpec) Check() error {
 	if w == nil || w.Address == "" || w.Address == link.Calls {
 		return nil
 	}
@@ -81,17 +81,17 @@ func CheckWitnessIsSeparate(witness string, servers map[string][]netip.Addr) err
 
 // ReuseOrMakeKey returns one of some keys that the token has made, or else a new one for these servers. So a repeated command keeps
 // the keys, and with them the witness's vote. Another token makes a new voter.
-func (w *WantedWitness) ReuseOrMakeKey(keys []string, servers []confedit.Host) link.Key {
+func (w *WitnessSpec) ReuseOrMakeKey(keys []string, servers []confedit.Host) link.Key {
 	for _, text := range keys {
 		if key, err := link.ParseKey(text); err == nil && key.IsOf(w.Token) {
 			return key
 		}
 	}
-	return w.Token.KeyFor(RosterOf(servers))
+	return w.Token.KeyFor(ServerListText(servers))
 }
 
-// RosterOf returns a text that changes when a server is replaced.
-func RosterOf(servers []confedit.Host) string {
+// ServerListText returns a text that changes when a server is replaced.
+func ServerListText(servers []confedit.Host) string {
 	var lines []string
 	for _, h := range servers {
 		lines = append(lines, fmt.Sprintf("%d %q", h.ID, strings.ToLower(h.Name)))
@@ -101,7 +101,7 @@ func RosterOf(servers []confedit.Host) string {
 }
 
 // WitnessFor returns the witness of some servers, whose keys are siblings of key. like is the present witness, or nil.
-func (w *WantedWitness) WitnessFor(servers []confedit.Host, key link.Key, like *confedit.Witness) *confedit.Witness {
+func (w *WitnessSpec) WitnessFor(servers []confedit.Host, key link.Key, like *confedit.Witness) *confedit.Witness {
 	next := &confedit.Witness{Name: witnessName, ID: witnessID, Address: w.Address, Keys: map[string]string{}}
 	if like != nil {
 		next.Name, next.ID, next.Options = like.Name, like.ID, like.Options

@@ -10,7 +10,7 @@ import (
 
 // stderrTail keeps the end of what ssh writes to its standard error. The reason of a failure stands there, behind the
 // host's banner and behind warnings.
-type lastWords struct {
+type stderrTail struct {
 	next io.Writer // It may be nil.
 
 	mu   sync.Mutex
@@ -19,7 +19,7 @@ type lastWords struct {
 
 const keptBytes = 2048
 
-func (w *lastWords) Write(p []byte) (int, error) {
+func (w *stderrTail) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	w.text = append(w.text, p...)
 	w.text = w.text[max(0, len(w.text)-keptBytes):]
@@ -34,7 +34,7 @@ func (w *lastWords) Write(p []byte) (int, error) {
 //
 // OpenSSH ends its own lines with a carriage return, which tells them from a banner. Its very last line may say no more
 // than that the connection is closed, so up to three count. Of other output only the last line counts.
-func (w *lastWords) reason() string {
+func (w *stderrTail) reason() string {
 	if w == nil {
 		return ""
 	}

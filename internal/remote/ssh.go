@@ -51,7 +51,7 @@ func SSH(ctx context.Context, host string, manner Manner, args ...string) Comman
 		ssh = exec.CommandContext(ctx, relay[0], slices.Concat(relay[1:], []string{host}, args)...)
 	}
 	ssh.WaitDelay = time.Second // A master of shared connections outlives ssh, and may keep its output open.
-	return Command{ssh, &lastWords{}}
+	return Command{ssh, &stderrTail{}}
 }
 
 var plainWord = pattern.Lazy(`^[A-Za-z0-9_.:/=-]+$`)
@@ -68,7 +68,7 @@ func Quote(word string) string {
 // and errors.Is finds ErrNoSSH or ErrNoUrbdadm in them. Stdout and Stderr must not be the same writer.
 type Command struct {
 	*exec.Cmd
-	said *lastWords // It is nil for a command that runs without ssh.
+	said *stderrTail // It is nil for a command that runs without ssh.
 }
 
 // Start starts the command. Stderr still gets all that it says.

@@ -7,48 +7,48 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/kept"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file repairs the blocks that need no administrator's decision, whether a scrub or a read has found them. It
 // saves and counts the corrupt copies.
 
 // autoRepairs is a manager's state for such repairs.
-type mends struct {
-	asideTurn chan struct{} // It has an element while MendAside runs.
-	saveTurn  chan struct{} // Its holder owns the next three fields.
-	file      scrubbed.File
-	last      scrubbed.Block // A scrub and MendAside often meet at one block, which is saved only once.
+type autoRepairs struct {
+	repairLock chan struct{} // It has an element while AutoRepair runs.
+	saveLock   chan struct{} // Its holder owns the next three fields.
+	file       scrubbed.File
+	last       scrubbed.Block // A scrub and AutoRepair often meet at one block, which is saved only once.
 
 	mu         sync.Mutex
-	aside      tally // What MendAside has repaired since the job's last report.
-	cannotSave bool  // The last corrupt copy could not be saved, and the log says so.
+	counts     repairCounts // What AutoRepair has repaired since the job's last report.
+	cannotSave bool         // The last corrupt copy could not be saved, and the log says so.
 }
 
-func newMends() mends {
-	return mends{asideTurn: make(chan struct{}, 1), saveTurn: make(chan struct{}, 1)}
+func newAutoRepairs() autoRepairs {
+	return autoRepairs{repairLock: make(chan struct{}, 1), saveLock: make(chan struct{}, 1)}
 }
 
 // repairCounts counts repaired blocks.
-type tally struct {
-	blocks, rotten uint64
-	rottenOn       uint32
+type repairCounts struct {
+	blocks, corrupt uint64
+	corruptOn       uint32
 }
 
-func (t *tally) add(b mend.Block) {
+func (t *repairCounts) add(b repair.Block) {
 	t.blocks++
 	if nodes := b.Wrong(); len(nodes) > 0 {
-		t.rotten++
-		t.rottenOn |= nodeSet(nodes...)
+		t.corrupt++
+		t.corruptOn |= nodeSet(nodes...)
 	}
 }
 
-func (m *mends) takeAside() (t tally) {
+func (m *autoRepairs) takeCounts() (t repairCounts) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	t, m.aside = m.aside, tally{}
+	t, m.counts = m.counts, repairCounts{}
 	return t
 }
 
@@ -63,52 +63,52 @@ func take(ctx context.Context, turn chan struct{}) error {
 
 // AutoRepair repairs an undisputed block outside of a scrub. The daemon calls it as soon as a read has failed, so it is
 // often quicker than the scrub whose read that was. The scrub counts the block all the same.
-func (k *Keeper) MendAside(ctx context.Context, volume uint32, b mend.Block) (mend.Outcome, error) {
-	if err := take(ctx, k.mends.asideTurn); err != nil {
-		return mend.Left, err
+func (k *Manager) AutoRepair(ctx context.Context, volume uint32, b repair.Block) (repair.Outcome, error) {
+	if err := take(ctx, k.autoRepairs.repairLock); err != nil {
+		return repair.Left, err
 	}
-	defer func() { <-k.mends.asideTurn }()
-	outcome, err := k.mend(ctx, volume, k.res.Copies(volume), b, mend.Policy{})
-	if outcome == mend.Mended {
-		k.mends.mu.Lock()
-		k.mends.aside.add(b)
-		k.mends.mu.Unlock()
+	defer func() { <-k.autoRepairs.repairLock }()
+	outcome, err := k.repair(ctx, volume, k.res.Copies(volume), b, repair.Policy{})
+	if outcome == repair.Repaired {
+		k.autoRepairs.mu.Lock()
+		k.autoRepairs.counts.add(b)
+		k.autoRepairs.mu.Unlock()
 	}
 	return outcome, err
 }
 
-// awaitMendAside returns when a repair that is under way has been counted.
-func (k *Keeper) awaitMendAside(ctx context.Context) error {
-	err := take(ctx, k.mends.asideTurn)
+// awaitAutoRepair returns when a repair that is under way has been counted.
+func (k *Manager) awaitAutoRepair(ctx context.Context) error {
+	err := take(ctx, k.autoRepairs.repairLock)
 	if err == nil {
-		<-k.mends.asideTurn
+		<-k.autoRepairs.repairLock
 	}
 	return err
 }
 
 // repair repairs a block. The policy applies only in a dispute. Copies that a checksum has shown to be wrong are saved
 // separately from those of --repair, so that --undo does not bring corruption back.
-func (k *Keeper) mend(ctx context.Context, volume uint32, copies mend.Volume, b mend.Block, p mend.Policy) (mend.Outcome, error) {
+func (k *Manager) repair(ctx context.Context, volume uint32, copies repair.Volume, b repair.Block, p repair.Policy) (repair.Outcome, error) {
 	if !b.IsDisputed() {
 		p.Keep = nil
-		p.Save = func(c mend.Change) error { return k.saveRotten(ctx, scrubbed.Block{Volume: volume, Change: c}) }
+		p.Save = func(c repair.Change) error { return k.saveCorrupt(ctx, scrubbed.Block{Volume: volume, Change: c}) }
 	}
-	outcome, err := copies.Mend(ctx, b, p)
-	if outcome != mend.Mended {
+	outcome, err := copies.Repair(ctx, b, p)
+	if outcome != repair.Repaired {
 		return outcome, err
 	}
 	for _, c := range b.Copies {
 		var n Note
 		switch {
 		case slices.Contains(b.Wrong(), c.Node):
-			n.MendedRot = &volume
+			n.RepairedCorrupt = &volume
 		case c.IsUnreadable:
-			n.MendedUnreadable = &volume
+			n.RepairedUnreadable = &volume
 		default:
 			continue
 		}
 		if c.Node == k.lastView().Self {
-			k.takeMendNote(n)
+			k.takeRepairNote(n)
 		} else if err := k.res.Send(ctx, c.Node, n); err != nil {
 			k.log.Debug().Err(err).Msg("a peer was not told that its block is repaired")
 		}
@@ -116,40 +116,40 @@ func (k *Keeper) mend(ctx context.Context, volume uint32, copies mend.Volume, b 
 	return outcome, nil
 }
 
-// takeMendNote counts a block of our disk that was repaired. It does not block.
-func (k *Keeper) takeMendNote(n Note) {
-	if n.MendedRot != nil {
-		k.countMend(*n.MendedRot, Faults{Rotten: 1})
+// takeRepairNote counts a block of our disk that was repaired. It does not block.
+func (k *Manager) takeRepairNote(n Note) {
+	if n.RepairedCorrupt != nil {
+		k.countFault(*n.RepairedCorrupt, Faults{Corrupt: 1})
 	}
-	if n.MendedUnreadable != nil {
-		k.countMend(*n.MendedUnreadable, Faults{Unreadable: 1})
+	if n.RepairedUnreadable != nil {
+		k.countFault(*n.RepairedUnreadable, Faults{Unreadable: 1})
 	}
 }
 
-func (k *Keeper) lastView() View {
+func (k *Manager) lastView() View {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.view
 }
 
 // saveCorrupt appends a block to the day's file of corrupt copies.
-func (k *Keeper) saveRotten(ctx context.Context, b scrubbed.Block) error {
-	m, view := &k.mends, k.lastView()
+func (k *Manager) saveCorrupt(ctx context.Context, b scrubbed.Block) error {
+	m, view := &k.autoRepairs, k.lastView()
 	if !view.Home.Stores() {
 		return nil // The daemon stores nothing, and the block is worth more than a copy that is known to be wrong.
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*filePatience)
+	ctx, cancel := context.WithTimeout(ctx, 2*fileTimeout)
 	defer cancel()
-	err := take(ctx, m.saveTurn)
+	err := take(ctx, m.saveLock)
 	if err == nil {
-		_, err = aside(ctx, func() (any, error) {
-			defer func() { <-m.saveTurn }()
+		_, err = withFileTimeout(ctx, func() (any, error) {
+			defer func() { <-m.saveLock }()
 			if id := scrubbed.IDOfDay(time.Now()); m.file.Scrub != id {
 				m.file = scrubbed.NewFile(view.dir(), id, view.Self)
 			} else if reflect.DeepEqual(b, m.last) {
 				return nil, nil
 			}
-			err := view.Home.Use(kept.Scrubs, func(dir string) error { return m.file.In(dir).Append(b) })
+			err := view.Home.Use(statefile.Scrubs, func(dir string) error { return m.file.In(dir).Append(b) })
 			if m.last = b; err != nil {
 				m.file = scrubbed.File{}
 			}

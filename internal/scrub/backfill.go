@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/pause"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -19,7 +19,7 @@ import (
 
 const (
 	// backfillAfter leaves the disks to a failover, and to the services that start after it.
-	learnAfter = 3 * time.Second
+	backfillAfter = 3 * time.Second
 	// roundEvery keeps the backfiller from chasing a block that is written again and again.
 	roundEvery = 30 * time.Second
 	// After each read of a region's index, a survey pauses for surveyRest times as long as that read has taken.
@@ -34,85 +34,85 @@ const (
 )
 
 // Checksums describes the stored checksums of our disk of a volume. Bytes is 0 if the disk has none.
-type Sums struct {
-	Life  uint64 // It changes whenever the disk resets or moves its checksums.
-	Bytes uint64 // The size of the data that can have them.
+type Checksums struct {
+	Incarnation uint64 // It changes whenever the disk resets or moves its checksums.
+	Bytes       uint64 // The size of the data that can have them.
 }
 
 // BackfillLock lets the resources of a daemon backfill only one page at a time. They may share their disks, and have
 // all crashed together.
-type Turn chan struct{}
+type BackfillLock chan struct{}
 
-// NewTurn returns the Turn of a daemon.
-func NewTurn() Turn { return make(Turn, 1) }
+// NewBackfillLock returns the Turn of a daemon.
+func NewBackfillLock() BackfillLock { return make(BackfillLock, 1) }
 
 // backfillState is what the backfillers of a manager share.
-type learning struct {
-	turn     Turn
-	pacer    *pacer
-	tasks    sync.WaitGroup
-	learners map[uint32]*learner // By volume. Manager.mu guards it.
+type backfillState struct {
+	turn        BackfillLock
+	pacer       *pacer
+	tasks       sync.WaitGroup
+	backfillers map[uint32]*backfiller // By volume. Manager.mu guards it.
 }
 
 // conditions has all that decides whether a page can be backfilled or repaired.
-type chance struct {
+type conditions struct {
 	good, primaries uint32
 	bytes           uint64
 	canAsk          bool // Another good disk is in reach, and its node answers questions about checksums.
 }
 
-func chanceOf(view *View, v Volume) chance {
-	return chance{v.Good, view.Primaries, v.Bytes, v.Good&nodeSet(view.Self) != 0 && v.Good&view.Able != 0}
+func conditionsOf(view *View, v Volume) conditions {
+	return conditions{v.Good, view.Primaries, v.Bytes, v.Good&nodeSet(view.Self) != 0 && v.Good&view.Capable != 0}
 }
 
 // pageSet has a bit for each page, by the first byte of its region.
 type pageSet map[uint64]uint64
 
-func placeOfPage(at uint64) (region, bit uint64) {
+func bitOfPage(at uint64) (region, bit uint64) {
 	return at - at%checksum.RegionBytes, 1 << (at % checksum.RegionBytes / checksum.PageBytes)
 }
 
-func (s pageSet) has(at uint64) bool { region, bit := placeOfPage(at); return s[region]&bit != 0 }
+func (s pageSet) has(at uint64) bool { region, bit := bitOfPage(at); return s[region]&bit != 0 }
 
-func (s pageSet) add(at uint64) { region, bit := placeOfPage(at); s[region] |= bit }
+func (s pageSet) add(at uint64) { region, bit := bitOfPage(at); s[region] |= bit }
 
 // backfiller computes the missing checksums of one disk, page by page, in rounds.
-type learner struct {
-	k      *Keeper
-	volume uint32
-	sums   Sums
-	cancel context.CancelFunc
-	due    chan struct{} // The disk lacks something new, or the chance has changed.
-	latest chance        // Manager.mu guards it.
+type backfiller struct {
+	k         *Manager
+	volume    uint32
+	checksums Checksums
+	cancel    context.CancelFunc
+	due       chan struct{} // The disk lacks something new, or the chance has changed.
+	latest    conditions    // Manager.mu guards it.
 
 	// These belong to the backfiller's goroutine.
-	chance   chance          // That of the last round.
-	tried    pageSet         // The pages that were left since the last retry.
-	compared pageSet         // The pages that were compared since then.
-	suspects map[uint64]bool // The pages that have yet to be compared.
-	retryAt  time.Time
-	retries  int       // The number of retries since the chance last changed. It sets the delay before retryAt.
-	workedAt time.Time // When the last round began that had a page to backfill.
+	conditions conditions      // That of the last round.
+	tried      pageSet         // The pages that were left since the last retry.
+	compared   pageSet         // The pages that were compared since then.
+	suspects   map[uint64]bool // The pages that have yet to be compared.
+	retryAt    time.Time
+	retries    int       // The number of retries since the chance last changed. It sets the delay before retryAt.
+	workedAt   time.Time // When the last round began that had a page to backfill.
 }
 
-// steerLearning gives each disk with checksums its backfiller, and tells it of changes.
-func (k *Keeper) steerLearning(ctx context.Context, view *View) {
-	l := &k.learning
+// steerBackfill gives each disk with checksums its backfiller, and tells it of changes.
+func (k *Manager) steerBackfill(ctx context.Context, view *View) {
+	l := &k.backfill
 	l.pacer.takeRates(view)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for number, s := range l.learners {
-		if v, _ := view.volume(number); v.Sums != s.sums {
+	for number, s := range l.backfillers {
+		if v, _ := view.volume(number); v.Checksums != s.checksums {
 			s.cancel()
-			delete(l.learners, number)
+			delete(l.backfillers, number)
 		}
 	}
 	for _, v := range view.Volumes {
-		switch s, now := l.learners[v.Number], chanceOf(view, v); {
-		case s == nil && v.Sums.Bytes > 0:
+		switch s, now := l.backfillers[v.Number], conditionsOf(view, v); {
+		case s == nil && v.Checksums.Bytes > 0:
 			ctx, cancel := context.WithCancel(ctx)
-			s := &learner{k: k, volume: v.Number, sums: v.Sums, cancel: cancel, due: make(chan struct{}, 1), latest: now, suspects: map[uint64]bool{}}
-			l.learners[v.Number] = s
+			s := &backfiller{k: k, volume: v.Number, checksums: v.Checksums, cancel: cancel, due: make(chan struct{}, 1), latest: now, suspects: map[uint64]bool{}}
+			l.backfillers[v.Number] = s
 			l.tasks.Go(func() { s.run(ctx) })
 		case s != nil && s.latest != now:
 			s.latest = now
@@ -122,28 +122,28 @@ func (k *Keeper) steerLearning(ctx context.Context, view *View) {
 }
 
 // ChecksumsMissing tells the manager that our disk of a volume has begun to lack checksums. It does not block.
-func (k *Keeper) SumsLack(volume uint32) {
+func (k *Manager) ChecksumsMissing(volume uint32) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if s := k.learning.learners[volume]; s != nil { // A backfiller that begins later surveys the disk anyway.
+	if s := k.backfill.backfillers[volume]; s != nil { // A backfiller that begins later surveys the disk anyway.
 		s.wake()
 	}
 }
 
-func (s *learner) wake() {
+func (s *backfiller) wake() {
 	select {
 	case s.due <- struct{}{}:
 	default:
 	}
 }
 
-func (s *learner) latestChance() chance {
+func (s *backfiller) latestConditions() conditions {
 	s.k.mu.Lock()
 	defer s.k.mu.Unlock()
 	return s.latest
 }
 
-func (s *learner) run(ctx context.Context) {
+func (s *backfiller) run(ctx context.Context) {
 	s.readAhead(ctx)
 	pages, err := s.survey(ctx) // This one completes the figures of health.
 	for isLeft := err != nil || len(pages) > 0; s.awaitRound(ctx, isLeft) == nil; {
@@ -155,7 +155,7 @@ func (s *learner) run(ctx context.Context) {
 
 // awaitRound returns when the next round is due. It sets no timer until checksums are missing. A disk does not report
 // further blocks in a region that already lacks some, so the rounds go on while anything is left.
-func (s *learner) awaitRound(ctx context.Context, isLeft bool) error {
+func (s *backfiller) awaitRound(ctx context.Context, isLeft bool) error {
 	if !isLeft {
 		select {
 		case <-s.due:
@@ -163,21 +163,21 @@ func (s *learner) awaitRound(ctx context.Context, isLeft bool) error {
 			return ctx.Err()
 		}
 	}
-	for s.latestChance() == s.chance && time.Until(s.workedAt.Add(roundEvery)) > learnAfter {
+	for s.latestConditions() == s.conditions && time.Until(s.workedAt.Add(roundEvery)) > backfillAfter {
 		select {
 		case <-s.due:
-		case <-time.After(time.Until(s.workedAt.Add(roundEvery - learnAfter))):
+		case <-time.After(time.Until(s.workedAt.Add(roundEvery - backfillAfter))):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
-	return pause.For(ctx, learnAfter)
+	return pause.For(ctx, backfillAfter)
 }
 
 // readAhead fills the disk's cache of checksums. After an error each request reads what it needs, and meets that error itself.
-func (s *learner) readAhead(ctx context.Context) {
-	for at := uint64(0); at < min(s.sums.Bytes, mostAhead); {
-		result, err := s.k.res.AskSums(ctx, s.volume, checksum.ReadAhead, at)
+func (s *backfiller) readAhead(ctx context.Context) {
+	for at := uint64(0); at < min(s.checksums.Bytes, mostAhead); {
+		result, err := s.k.res.AskChecksums(ctx, s.volume, checksum.ReadAhead, at)
 		if err != nil {
 			return
 		}
@@ -186,11 +186,11 @@ func (s *learner) readAhead(ctx context.Context) {
 }
 
 // survey returns the offsets of the pages that lack checksums.
-func (s *learner) survey(ctx context.Context) (pages []uint64, _ error) {
+func (s *backfiller) survey(ctx context.Context) (pages []uint64, _ error) {
 	var owed time.Duration
-	for at := uint64(0); at < s.sums.Bytes; {
+	for at := uint64(0); at < s.checksums.Bytes; {
 		begun := time.Now()
-		found, err := s.k.res.AskSums(ctx, s.volume, checksum.Survey, at)
+		found, err := s.k.res.AskChecksums(ctx, s.volume, checksum.Survey, at)
 		if err != nil {
 			return nil, err
 		}
@@ -205,11 +205,11 @@ func (s *learner) survey(ctx context.Context) (pages []uint64, _ error) {
 		}
 		at = max(found.Next, at+checksum.RegionBytes)
 	}
-	return pages, s.k.res.NoteSumsFaults(ctx, s.volume)
+	return pages, s.k.res.NoteChecksumsFaults(ctx, s.volume)
 }
 
 // round tries each page that is due once, and reports whether anything is left.
-func (s *learner) round(ctx context.Context) (isLeft bool, _ error) {
+func (s *backfiller) round(ctx context.Context) (isLeft bool, _ error) {
 	select {
 	case <-s.due: // The survey sees what that was for.
 	default:
@@ -223,10 +223,10 @@ func (s *learner) round(ctx context.Context) (isLeft bool, _ error) {
 	}
 	s.workedAt = begun
 	for _, at := range pages {
-		if err != nil || !s.chance.canAsk && s.tried.has(at) {
+		if err != nil || !s.conditions.canAsk && s.tried.has(at) {
 			continue
 		}
-		err = s.learn(ctx, at)
+		err = s.backfill(ctx, at)
 	}
 	for at := range s.suspects {
 		if err == nil {
@@ -240,31 +240,31 @@ func (s *learner) round(ctx context.Context) (isLeft bool, _ error) {
 }
 
 // considerRetry forgets which pages were tried, if the conditions have changed or the backoff is over.
-func (s *learner) considerRetry(now time.Time) {
-	if c := s.latestChance(); c != s.chance {
-		s.chance, s.retries = c, 0
+func (s *backfiller) considerRetry(now time.Time) {
+	if c := s.latestConditions(); c != s.conditions {
+		s.conditions, s.retries = c, 0
 	} else if now.Before(s.retryAt) {
 		return
 	}
 	backoff := pause.Backoff{First: roundEvery, Max: longestLonePause}
-	if s.chance.canAsk {
+	if s.conditions.canAsk {
 		backoff.Max = longestDisputePause
 	}
 	s.tried, s.compared, s.retryAt = pageSet{}, pageSet{}, now.Add(backoff.Delay(s.retries))
 	s.retries++
 }
 
-func (s *learner) learn(ctx context.Context, at uint64) error {
+func (s *backfiller) backfill(ctx context.Context, at uint64) error {
 	var result checksum.Result
 	err := s.paced(ctx, at, func() (err error) {
-		result, err = s.k.res.AskSums(ctx, s.volume, checksum.Relearn, at)
+		result, err = s.k.res.AskChecksums(ctx, s.volume, checksum.BackfillPage, at)
 		return err
 	})
 	if result.Lacks {
 		s.tried.add(at)
 	}
 	// An error that leaves nothing lacking comes only once: the disk has taken a peer's checksum, which its block fails.
-	if (result.IsDisputed || result.Errno != 0) && at < s.chance.bytes && (!s.compared.has(at) || !result.Lacks) {
+	if (result.IsDisputed || result.Errno != 0) && at < s.conditions.bytes && (!s.compared.has(at) || !result.Lacks) {
 		s.suspects[at] = true
 		if err == nil {
 			err = s.compare(ctx, at)
@@ -274,14 +274,14 @@ func (s *learner) learn(ctx context.Context, at uint64) error {
 }
 
 // compare compares the copies of a page, which repairs what can be repaired, and stores a finding for the rest.
-func (s *learner) compare(ctx context.Context, at uint64) error {
-	if at < s.chance.bytes {
-		page := mend.Range{Offset: at, Bytes: uint32(min(checksum.PageBytes, s.chance.bytes-at))}
+func (s *backfiller) compare(ctx context.Context, at uint64) error {
+	if at < s.conditions.bytes {
+		page := repair.Range{Offset: at, Bytes: uint32(min(checksum.PageBytes, s.conditions.bytes-at))}
 		var failed error
-		if err := s.paced(ctx, at, func() error { failed = s.k.res.Mend(ctx, s.volume, page); return nil }); err != nil {
+		if err := s.paced(ctx, at, func() error { failed = s.k.res.Repair(ctx, s.volume, page); return nil }); err != nil {
 			return err
 		}
-		if errors.Is(failed, mend.ErrInterrupted) || errors.Is(failed, mend.ErrNotPrimary) {
+		if errors.Is(failed, repair.ErrInterrupted) || errors.Is(failed, repair.ErrNotPrimary) {
 			return nil // The page stays a suspect.
 		}
 	}
@@ -291,10 +291,10 @@ func (s *learner) compare(ctx context.Context, at uint64) error {
 }
 
 // paced does the work for one page when applications and the other resources allow it.
-func (s *learner) paced(ctx context.Context, at uint64, work func() error) error {
-	l := &s.k.learning
+func (s *backfiller) paced(ctx context.Context, at uint64, work func() error) error {
+	l := &s.k.backfill
 	// No rate applies, because most pages need only a block or two read.
-	if err := l.pacer.begin(ctx, s.volume, look.Request{Sector: unit.SectorsOf(at)}); err != nil {
+	if err := l.pacer.begin(ctx, s.volume, compare.Request{Sector: unit.SectorsOf(at)}); err != nil {
 		return err
 	}
 	err := take(ctx, l.turn)
@@ -305,7 +305,7 @@ func (s *learner) paced(ctx context.Context, at uint64, work func() error) error
 	}
 	l.pacer.end()
 	// The pacer sees only this node's applications. Those of another node get the disk for half of the time.
-	if err == nil && s.chance.primaries&^nodeSet(s.k.lastView().Self) != 0 {
+	if err == nil && s.conditions.primaries&^nodeSet(s.k.lastView().Self) != 0 {
 		err = pause.For(ctx, min(time.Since(begun), time.Second))
 	}
 	return err

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -18,14 +18,14 @@ import (
 // resync has the file, and only the Primary can write, so the Primary may have to fetch the two copies in notes.
 
 const (
-	pieceBytes    = 2048 // So many fit into a note.
-	mostPieces    = 2 * unit.BlockSize / pieceBytes
-	piecePatience = 30 * time.Second
+	pieceBytes   = 2048 // So many fit into a note.
+	mostPieces   = 2 * unit.BlockSize / pieceBytes
+	pieceTimeout = 30 * time.Second
 )
 
 // SavedBlock names a block that a resync has saved.
 type SavedBlock struct {
-	control.ScrubPlace
+	control.ScrubPosition
 	Resync uint64 `json:"resync"`
 	// IsOnDisk asks instead for the one copy that the node's disk has now.
 	IsOnDisk bool `json:"is-on-disk,omitempty"`
@@ -44,7 +44,7 @@ type Piece struct {
 func (j *job) bringBack(ctx context.Context) error {
 	j.s.Repaired, j.s.Left = 0, 0
 	o := j.s.Options.BringBack
-	wanted := SavedBlock{ScrubPlace: o.ScrubPlace, Resync: j.s.Options.Undo}
+	wanted := SavedBlock{ScrubPosition: o.ScrubPosition, Resync: j.s.Options.Undo}
 	both, err := j.copiesFrom(ctx, o.Node, wanted)
 	if err != nil {
 		return fmt.Errorf("%s cannot give the saved block: %w", j.view.name(o.Node), err)
@@ -53,9 +53,9 @@ func (j *job) bringBack(ctx context.Context) error {
 	if o.IsReversed {
 		present, next = next, present
 	}
-	return insist(ctx, func() error {
-		outcome, err := j.copies(o.Volume).Undo(ctx, mend.Change{Offset: o.Offset, Winner: present, Losers: map[uint8][]byte{o.Node: next}}, o.Node)
-		if outcome == mend.Mended {
+	return retryInterrupted(ctx, func() error {
+		outcome, err := j.copies(o.Volume).Undo(ctx, repair.Change{Offset: o.Offset, Winner: present, Losers: map[uint8][]byte{o.Node: next}}, o.Node)
+		if outcome == repair.Repaired {
 			j.s.Repaired++
 		} else if err == nil {
 			j.s.Left++
@@ -67,17 +67,17 @@ func (j *job) bringBack(ctx context.Context) error {
 // copiesFrom returns what readCopies returns on some node.
 func (j *job) copiesFrom(ctx context.Context, node uint8, wanted SavedBlock) ([]byte, error) {
 	if node == j.view.Self {
-		return aside(ctx, func() ([]byte, error) { return j.k.readCopies(wanted) })
+		return withFileTimeout(ctx, func() ([]byte, error) { return j.k.readCopies(wanted) })
 	}
 	return j.fetchCopies(ctx, node, wanted)
 }
 
 // readCopies returns the source's copy of a block, followed by the saved one, or else the block on our disk.
-func (k *Keeper) readCopies(wanted SavedBlock) ([]byte, error) {
+func (k *Manager) readCopies(wanted SavedBlock) ([]byte, error) {
 	if wanted.IsOnDisk {
 		return k.res.BlockOnDisk(wanted.Volume, wanted.Offset)
 	}
-	b, _, err := rescued.Find(rescued.Dir(k.res.View().dir()), wanted.Resync, wanted.ScrubPlace)
+	b, _, err := rescued.Find(rescued.Dir(k.res.View().dir()), wanted.Resync, wanted.ScrubPosition)
 	for _, loser := range b.Losers {
 		return slices.Concat(b.Winner, loser), nil
 	}
@@ -91,7 +91,7 @@ func (j *job) fetchCopies(ctx context.Context, node uint8, wanted SavedBlock) (b
 	if err := j.k.res.Send(ctx, node, Note{Wanted: &wanted}); err != nil {
 		return nil, err
 	}
-	for limit := time.After(piecePatience); ; {
+	for limit := time.After(pieceTimeout); ; {
 		select {
 		case p := <-j.k.pieces:
 			switch {
@@ -112,7 +112,7 @@ func (j *job) fetchCopies(ctx context.Context, node uint8, wanted SavedBlock) (b
 }
 
 // takeBlockNote takes a note that asks for a saved block, or has a piece of one. It does not block.
-func (k *Keeper) takeBlockNote(from uint8, n Note) {
+func (k *Manager) takeBlockNote(from uint8, n Note) {
 	if n.Piece != nil {
 		select {
 		case k.pieces <- *n.Piece:
@@ -124,10 +124,10 @@ func (k *Keeper) takeBlockNote(from uint8, n Note) {
 	}
 }
 
-func (k *Keeper) giveCopies(to uint8, wanted SavedBlock) {
+func (k *Manager) giveCopies(to uint8, wanted SavedBlock) {
 	both, err := k.readCopies(wanted)
 	k.isGiving.Store(false)
-	ctx, cancel := context.WithTimeout(context.Background(), piecePatience)
+	ctx, cancel := context.WithTimeout(context.Background(), pieceTimeout)
 	defer cancel()
 	pieces := []Piece{}
 	if err != nil {

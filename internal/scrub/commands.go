@@ -13,21 +13,21 @@ import (
 
 // Begin starts a scrub or a one-off job. It resumes an unfinished scrub with the same options, unless anew is set. It
 // changes nothing if such a scrub is running already.
-func (k *Keeper) Begin(o control.ScrubOptions, anew bool) error {
+func (k *Manager) Begin(o control.ScrubOptions, anew bool) error {
 	view := k.res.View()
 	k.followData(view)
 	defer k.Wake()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	all := k.shown(&view)
-	if all.Errand != nil && all.Errand.State == control.ScrubRunning {
+	if all.OneOff != nil && all.OneOff.State == control.ScrubRunning {
 		return errors.New("an --undo, a --bring-back, a --give-up or a --keep of a range is running. Wait for its end, or end it with --stop")
 	}
 	if err := view.checkPrograms(); err != nil {
 		return fmt.Errorf("%w. Upgrade that node, or compare two disks with 'urbdadm verify'", err)
 	}
-	if o.IsErrand() {
-		return k.beginErrand(&view, all, o)
+	if o.IsOneOff() {
+		return k.beginOneOff(&view, all, o)
 	}
 	if err := view.checkDisks(); err != nil {
 		return fmt.Errorf("a scrub needs all disks, and %w. 'urbdadm health' says what to do", err)
@@ -48,7 +48,7 @@ func (k *Keeper) Begin(o control.ScrubOptions, anew bool) error {
 		k.known.Latest = &s
 	default:
 		k.known.Latest = newScrub(all, o, view.Self)
-		_, k.known.Latest.Total = view.measure(control.ScrubPlace{})
+		_, k.known.Latest.Total = view.measure(control.ScrubPosition{})
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func isSameJob(a, b control.ScrubOptions) bool {
 func newScrub(all control.Scrubs, o control.ScrubOptions, node uint8) *control.Scrub {
 	now := time.Now().Unix()
 	s := &control.Scrub{ID: uint64(now), Node: node, Options: o, State: control.ScrubRunning, Begun: now, Saved: all.LastSaved()}
-	for _, last := range []*control.Scrub{all.Latest, all.Errand} {
+	for _, last := range []*control.Scrub{all.Latest, all.OneOff} {
 		if last != nil {
 			s.ID = max(s.ID, last.ID+1)
 		}
@@ -69,7 +69,7 @@ func newScrub(all control.Scrubs, o control.ScrubOptions, node uint8) *control.S
 	return s
 }
 
-func (k *Keeper) beginErrand(view *View, all control.Scrubs, o control.ScrubOptions) error {
+func (k *Manager) beginOneOff(view *View, all control.Scrubs, o control.ScrubOptions) error {
 	primary, ok := view.onlyPrimary()
 	switch {
 	case !ok:
@@ -87,16 +87,16 @@ func (k *Keeper) beginErrand(view *View, all control.Scrubs, o control.ScrubOpti
 			return err
 		}
 	}
-	k.known.Errand = newScrub(all, o, primary)
+	k.known.OneOff = newScrub(all, o, primary)
 	return nil
 }
 
 // Stop stops what is under way.
-func (k *Keeper) Stop() {
+func (k *Manager) Stop() {
 	defer k.Wake()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, at := range []**control.Scrub{&k.known.Errand, &k.known.Latest} {
+	for _, at := range []**control.Scrub{&k.known.OneOff, &k.known.Latest} {
 		if (*at).IsActive() {
 			s := **at
 			s.Order, s.State, s.Why, s.Ended = s.Order+1, control.ScrubStopped, "an administrator has stopped it", time.Now().Unix()

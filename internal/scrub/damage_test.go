@@ -16,7 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
@@ -33,8 +33,8 @@ func (c *cluster) scrub(o control.ScrubOptions) *control.Scrub {
 var recordKind = stored.Kind{}
 
 func TestDamagedRecordIsRefusedAndLogged(t *testing.T) {
-	home, finished := kept.NewHome(kept.Roots{kept.VarLib: t.TempDir()}, "r0"), &control.Scrub{ID: 1800000000, State: control.ScrubFinished}
-	path := home.Path(kept.ScrubRecord)
+	home, finished := statefile.NewHome(statefile.Roots{statefile.VarLib: t.TempDir()}, "r0"), &control.Scrub{ID: 1800000000, State: control.ScrubFinished}
+	path := home.Path(statefile.ScrubRecord)
 	if err := recordKind.Write(path, fileRecord{recordVersion, map[uint32]uint64{0: 7}, control.Scrubs{Latest: finished, Complete: finished}}); err != nil {
 		t.Fatal(err)
 	}
@@ -66,15 +66,15 @@ func TestAbsurdRecordBlindsNoNode(t *testing.T) {
 				inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
 					c.scrub(control.ScrubOptions{})
 					c.shutDown(1)
-					path, record := c.homes[1].Path(kept.ScrubRecord), fileRecord{}
+					path, record := c.homes[1].Path(statefile.ScrubRecord), fileRecord{}
 					if err := recordKind.Read(path, &record); err != nil {
 						t.Fatal(err)
 					}
 					spoil(&record.Scrubs)
 					tell := func() {
 						for i := 0; isTold && i < nodes; i += 2 {
-							c.keepers[i].Take(1, Note{Complete: record.Complete})
-							c.keepers[i].Take(1, Note{Latest: record.Latest})
+							c.managers[i].Take(1, Note{Complete: record.Complete})
+							c.managers[i].Take(1, Note{Latest: record.Latest})
 						}
 					}
 					if text, _ := json.Marshal(record); os.WriteFile(path, text, 0o644) != nil {
@@ -86,7 +86,7 @@ func TestAbsurdRecordBlindsNoNode(t *testing.T) {
 					c.change(func() { c.disks[2][0] = 1 })
 					c.scrub(control.ScrubOptions{})
 					tell()
-					for i, k := range c.keepers {
+					for i, k := range c.managers {
 						if s := k.Scrubs().Complete; s == nil || s.Left != 1 {
 							t.Errorf("node %d takes %+v for the last result", i, s)
 						}
@@ -108,7 +108,7 @@ func TestResultBehindAStrayScrubComesBack(t *testing.T) {
 			c.shutDown(i)
 		}
 		text := encode(fileRecord{recordVersion, map[uint32]uint64{0: 1}, control.Scrubs{Since: 1, Latest: latest, Complete: &stray}})
-		if err := os.WriteFile(c.homes[0].Path(kept.ScrubRecord), text, 0o644); err != nil {
+		if err := os.WriteFile(c.homes[0].Path(statefile.ScrubRecord), text, 0o644); err != nil {
 			t.Fatal(err)
 		}
 		c.boot(0)
@@ -138,8 +138,8 @@ func TestUndoMissesEachBlock(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", earlier: ", isEarlier), func(t *testing.T) {
 				inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
 					c.change(func() { c.disks[1][0], c.disks[1][block], c.disks[1][5*block] = 1, 1, 1 })
-					id := c.scrub(repair).ID
-					files, _ := filepath.Glob(filepath.Join(c.homes[0].Path(kept.Scrubs), fmt.Sprint(id, ".*"))) // The blocks, and then their count.
+					id := c.scrub(withRepair).ID
+					files, _ := filepath.Glob(filepath.Join(c.homes[0].Path(statefile.Scrubs), fmt.Sprint(id, ".*"))) // The blocks, and then their count.
 					err := x.spoil(files[0])
 					if isEarlier {
 						c.change(func() { c.disks[1][9*block] = 1 })
@@ -149,9 +149,9 @@ func TestUndoMissesEachBlock(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					c.scrub(repair)
+					c.scrub(withRepair)
 					c.begin(1, control.ScrubOptions{Undo: id})
-					if s := c.await(1, slotErrand, control.ScrubStopped); s.Repaired != x.back || !strings.Contains(s.Why, c.homes[0].Path(kept.Scrubs)) {
+					if s := c.await(1, slotOneOff, control.ScrubStopped); s.Repaired != x.back || !strings.Contains(s.Why, c.homes[0].Path(statefile.Scrubs)) {
 						t.Errorf("%+v", s)
 					}
 				})

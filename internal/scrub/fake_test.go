@@ -15,10 +15,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
-	"github.com/urbd/urbd/internal/scrub/mend"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/internal/scrub/repair"
+	"github.com/urbd/urbd/internal/statefile"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 const (
@@ -29,23 +29,23 @@ const (
 
 // cluster has three nodes with one volume in memory. Each block of a disk is filled with one byte, or is a hole.
 type cluster struct {
-	t       *testing.T
-	keepers [nodes]*Keeper
-	stops   [nodes]func()
+	t        *testing.T
+	managers [nodes]*Manager
+	stops    [nodes]func()
 
 	readFile func(string) ([]byte, error) // The next boots read their records with it.
 
 	mu        sync.Mutex
-	homes     [nodes]*kept.Home
+	homes     [nodes]*statefile.Home
 	bytes     uint64
 	rate      uint64
 	disks     [nodes]map[uint64]byte // By offset.
-	sums      [nodes]fakeSums
-	lookers   uint32 // The nodes that have looked.
+	checksums [nodes]fakeChecksums
+	comparers uint32 // The nodes that have looked.
 	primaries uint32
 	up        uint32
-	read      uint64                                 // The bytes of all looks for digests.
-	meddle    func(look.Request) (*look.Result, int) // It may answer a comparison, or say how many disks stay out of it.
+	read      uint64                                       // The bytes of all looks for digests.
+	meddle    func(compare.Request) (*compare.Result, int) // It may answer a comparison, or say how many disks stay out of it.
 
 	afterView atomic.Pointer[func()] // It runs once, before the first node gets a view that has been taken.
 }
@@ -54,7 +54,7 @@ type cluster struct {
 func newCluster(t *testing.T, size, filled uint64) *cluster {
 	c := &cluster{t: t, bytes: size, primaries: 1}
 	for i := range c.disks {
-		c.disks[i], c.homes[i] = map[uint64]byte{}, kept.NewHome(kept.Roots{kept.VarLib: t.TempDir()}, "r0")
+		c.disks[i], c.homes[i] = map[uint64]byte{}, statefile.NewHome(statefile.Roots{statefile.VarLib: t.TempDir()}, "r0")
 		for at := uint64(0); at < filled; at += block {
 			c.disks[i][at] = 7
 		}
@@ -75,7 +75,7 @@ func (c *cluster) change(do func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	do()
-	for _, k := range c.keepers {
+	for _, k := range c.managers {
 		if k != nil {
 			k.Regreet()
 		}
@@ -83,7 +83,7 @@ func (c *cluster) change(do func()) {
 }
 
 func (c *cluster) boot(i uint8) {
-	k := NewKeeper(member{c, i}, c.homes[i], NewTurn(), zerolog.Nop())
+	k := NewManager(member{c, i}, c.homes[i], NewBackfillLock(), zerolog.Nop())
 	k.many = 10
 	if c.readFile != nil {
 		k.ReadBytes = c.readFile
@@ -92,7 +92,7 @@ func (c *cluster) boot(i uint8) {
 	var running sync.WaitGroup
 	running.Go(func() { k.Run(ctx) })
 	c.stops[i] = func() { cancel(); running.Wait() }
-	c.change(func() { c.keepers[i], c.up = k, c.up|1<<i })
+	c.change(func() { c.managers[i], c.up = k, c.up|1<<i })
 }
 
 func (c *cluster) shutDown(i uint8) {
@@ -102,7 +102,7 @@ func (c *cluster) shutDown(i uint8) {
 
 func (c *cluster) begin(i uint8, o control.ScrubOptions) {
 	c.t.Helper()
-	if err := c.keepers[i].Begin(o, false); err != nil {
+	if err := c.managers[i].Begin(o, false); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -111,7 +111,7 @@ func (c *cluster) begin(i uint8, o control.ScrubOptions) {
 func (c *cluster) await(i uint8, which slot, state control.ScrubState) *control.Scrub {
 	c.t.Helper()
 	for limit := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		all := c.keepers[i].Scrubs()
+		all := c.managers[i].Scrubs()
 		if s := *which.in(&all); s != nil && s.State == state {
 			return s
 		} else if time.Now().After(limit) {
@@ -154,15 +154,15 @@ func (m member) takeView() View {
 	if c.up&self == 0 {
 		peers = 0
 	}
-	return View{Home: c.homes[m.self], Self: m.self, Primaries: c.primaries & (peers | self), Connected: peers, Able: peers,
-		Volumes: []Volume{{Bytes: c.bytes, Disks: 1<<nodes - 1, Good: peers | self, Stamp: uint64(m.self) + 1, Rate: c.rate, Sums: c.sums[m.self].Sums}}}
+	return View{Home: c.homes[m.self], Self: m.self, Primaries: c.primaries & (peers | self), Connected: peers, Capable: peers,
+		Volumes: []Volume{{Bytes: c.bytes, Disks: 1<<nodes - 1, Good: peers | self, Stamp: uint64(m.self) + 1, Rate: c.rate, Checksums: c.checksums[m.self].Checksums}}}
 }
 
 func (m member) Latencies(context.Context) (Latencies, error) { return Latencies{}, nil }
 
 func (m member) Send(_ context.Context, node uint8, n Note) error {
 	m.c.mu.Lock()
-	k := m.c.keepers[node]
+	k := m.c.managers[node]
 	m.c.mu.Unlock()
 	var arrived Note
 	err := json.Unmarshal(encode(n), &arrived)
@@ -170,54 +170,54 @@ func (m member) Send(_ context.Context, node uint8, n Note) error {
 	return err
 }
 
-func (m member) Copies(uint32) mend.Volume { return m.look }
+func (m member) Copies(uint32) repair.Volume { return m.comparison }
 
-func (m member) look(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
+func (m member) comparison(ctx context.Context, r compare.Request, data []byte) (compare.Result, error) {
 	if err := pause.For(ctx, 100*time.Microsecond); err != nil {
-		return look.Result{}, err
+		return compare.Result{}, err
 	}
 	c := m.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	answering := nodes
-	c.lookers |= nodeSet(m.self)
+	c.comparers |= nodeSet(m.self)
 	if c.meddle != nil {
 		seen, absent := c.meddle(r)
 		if answering -= absent; seen != nil {
 			return *seen, nil
 		}
 	}
-	seen, from := look.Result{Disks: nodes, Block: block}, r.Sector.Bytes()
+	seen, from := compare.Result{Disks: nodes, Block: block}, r.Sector.Bytes()
 	for i := range uint8(answering) {
-		if c.up&nodeSet(i) != 0 && (r.Kind != look.Data || r.From == i) {
-			seen.Copies = append(seen.Copies, c.sums[i].check(c.copyOf(i, r, data), c.disks[i], r))
+		if c.up&nodeSet(i) != 0 && (r.Kind != compare.Data || r.From == i) {
+			seen.Copies = append(seen.Copies, c.checksums[i].check(c.copyOf(i, r, data), c.disks[i], r))
 		}
 	}
 	switch {
 	case r.Expected == nil:
-		if r.Kind == look.Sums {
+		if r.Kind == compare.Digests {
 			c.read += uint64(r.Bytes)
 		}
 		return seen, nil
 	case c.primaries != nodeSet(m.self):
-		return look.Result{Outcome: look.NotPrimary}, nil
+		return compare.Result{Outcome: compare.NotPrimary}, nil
 	case !slices.Equal(seen.Copies, r.Expected):
-		return look.Result{Outcome: look.Changed}, nil
+		return compare.Result{Outcome: compare.Changed}, nil
 	}
 	for i, disk := range c.disks {
-		if disk[from] = data[0]; c.sums[i].known != nil {
-			c.sums[i].known[from] = data[0]
+		if disk[from] = data[0]; c.checksums[i].known != nil {
+			c.checksums[i].known[from] = data[0]
 		}
 	}
-	return look.Result{Outcome: look.Replaced}, nil
+	return compare.Result{Outcome: compare.Replaced}, nil
 }
 
-func (c *cluster) copyOf(node uint8, r look.Request, data []byte) look.Copy {
+func (c *cluster) copyOf(node uint8, r compare.Request, data []byte) compare.Copy {
 	disk, from := c.disks[node], r.Sector.Bytes()
 	end := from + uint64(r.Bytes)
-	if r.Kind == look.Holes {
+	if r.Kind == compare.Holes {
 		hasData := slices.ContainsFunc(slices.Collect(maps.Keys(disk)), func(at uint64) bool { return at >= from && at < end })
-		return look.Copy{Node: node, IsHole: !hasData}
+		return compare.Copy{Node: node, IsHole: !hasData}
 	}
 	var content []byte // One byte stands for each block of a larger range.
 	for at := from; at < end; at += block {
@@ -226,10 +226,10 @@ func (c *cluster) copyOf(node uint8, r look.Request, data []byte) look.Copy {
 	if r.Bytes == block {
 		content = bytes.Repeat(content, block)
 	}
-	if r.Kind == look.Data {
+	if r.Kind == compare.Data {
 		copy(data, content)
 	}
-	return look.Copy{Node: node, Sum: sha256.Sum256(content)}
+	return compare.Copy{Node: node, Digest: sha256.Sum256(content)}
 }
 
 func (m member) BlockOnDisk(_ uint32, offset uint64) ([]byte, error) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/health/logbook"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -19,10 +19,10 @@ import (
 
 // Faults are those of one disk, since its meta data were made.
 type Faults struct {
-	Rotten      uint64 `json:"rotten,omitempty"`       // The repaired blocks that had wrong data.
-	Unreadable  uint64 `json:"unreadable,omitempty"`   // The repaired blocks that could not be read.
-	DamagedSums uint64 `json:"damaged-sums,omitempty"` // The blocks of the checksums themselves that were damaged.
-	Last        int64  `json:"last"`                   // When one of the counts has grown, in seconds since 1970.
+	Corrupt          uint64 `json:"rotten,omitempty"`       // The repaired blocks that had wrong data.
+	Unreadable       uint64 `json:"unreadable,omitempty"`   // The repaired blocks that could not be read.
+	DamagedChecksums uint64 `json:"damaged-sums,omitempty"` // The blocks of the checksums themselves that were damaged.
+	Last             int64  `json:"last"`                   // When one of the counts has grown, in seconds since 1970.
 }
 
 // diskFaults are the Faults of the disk with a stamp.
@@ -34,7 +34,7 @@ type diskFaults struct {
 // after returns f together with earlier faults, if those are of the same disk.
 func (f diskFaults) after(earlier diskFaults) diskFaults {
 	if earlier.Stamp == f.Stamp {
-		f.Faults = Faults{f.Rotten + earlier.Rotten, f.Unreadable + earlier.Unreadable, f.DamagedSums + earlier.DamagedSums, f.Last}
+		f.Faults = Faults{f.Corrupt + earlier.Corrupt, f.Unreadable + earlier.Unreadable, f.DamagedChecksums + earlier.DamagedChecksums, f.Last}
 	}
 	return f
 }
@@ -46,8 +46,8 @@ type faultsFile struct {
 
 // faultCounters has the faults of a resource's disks. The file system may hang, so a goroutine of its own writes the
 // file.
-type faultBook struct {
-	home *kept.Home
+type faultCounters struct {
+	home *statefile.Home
 	log  zerolog.Logger
 
 	mu       sync.Mutex
@@ -57,9 +57,9 @@ type faultBook struct {
 	writing  chan struct{} // It is closed when the writer ends, and nil while there is none.
 }
 
-func (b *faultBook) load() {
+func (b *faultCounters) load() {
 	var file faultsFile
-	err := b.home.Use(kept.DiskFaults, func(path string) error { return stored.Kind{}.Read(path, &file) })
+	err := b.home.Use(statefile.DiskFaults, func(path string) error { return stored.Kind{}.Read(path, &file) })
 	if stored.IsRefused(err) {
 		b.log.Warn().EmbedObject(logbook.Finding.About(logbook.DamagedFile).Then("Nothing has to be done.")).Err(err).
 			Msg("the counts of the repaired blocks begin anew")
@@ -79,7 +79,7 @@ func (b *faultBook) load() {
 }
 
 // add counts more faults of a volume's disk. It does not block.
-func (b *faultBook) add(v Volume, more Faults) {
+func (b *faultCounters) add(v Volume, more Faults) {
 	if v.Stamp == 0 {
 		return // The disk has gone.
 	}
@@ -90,7 +90,7 @@ func (b *faultBook) add(v Volume, more Faults) {
 	b.beginWriting()
 }
 
-func (b *faultBook) of(v Volume) Faults {
+func (b *faultCounters) of(v Volume) Faults {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if f := b.volumes[v.Number]; f.Stamp == v.Stamp {
@@ -100,21 +100,21 @@ func (b *faultBook) of(v Volume) Faults {
 }
 
 // beginWriting starts the writer if it has work. The caller holds b.mu.
-func (b *faultBook) beginWriting() {
+func (b *faultCounters) beginWriting() {
 	if b.isLoaded && b.isDirty && b.writing == nil {
 		b.writing = make(chan struct{})
 		go b.write()
 	}
 }
 
-func (b *faultBook) write() {
+func (b *faultCounters) write() {
 	var err error
 	b.mu.Lock()
 	for b.isDirty {
 		file := faultsFile{maps.Clone(b.volumes)}
 		b.isDirty = false
 		b.mu.Unlock()
-		err = b.home.Use(kept.DiskFaults, func(path string) error { return stored.Kind{}.Write(path, file) })
+		err = b.home.Use(statefile.DiskFaults, func(path string) error { return stored.Kind{}.Write(path, file) })
 		b.mu.Lock()
 	}
 	close(b.writing)
@@ -126,8 +126,8 @@ func (b *faultBook) write() {
 }
 
 // close waits a moment for the last write, which cannot begin before loaded is closed.
-func (b *faultBook) close(loaded <-chan struct{}) {
-	late := time.After(gossip.ClosePatience)
+func (b *faultCounters) close(loaded <-chan struct{}) {
+	late := time.After(gossip.CloseTimeout)
 	b.mu.Lock()
 	isDirty := b.isDirty
 	b.mu.Unlock()
@@ -149,17 +149,17 @@ func (b *faultBook) close(loaded <-chan struct{}) {
 	}
 }
 
-// countMend adds to the faults of our disk of a volume. It does not block, and the caller does not hold k.mu.
-func (k *Keeper) countMend(volume uint32, more Faults) {
+// countFault adds to the faults of our disk of a volume. It does not block, and the caller does not hold k.mu.
+func (k *Manager) countFault(volume uint32, more Faults) {
 	view := k.lastView()
 	v, _ := view.volume(volume)
 	k.faults.add(v, more)
 }
 
 // CountFaults adds to the faults of our disk of a volume.
-func (k *Keeper) CountFaults(volume uint32, more Faults) {
-	if more.DamagedSums > 0 {
-		k.log.Warn().EmbedObject(logbook.Shown).Uint32("volume", volume).Uint64("blocks", more.DamagedSums).Msg("the disk has damaged some of its checksums, which are computed again")
+func (k *Manager) CountFaults(volume uint32, more Faults) {
+	if more.DamagedChecksums > 0 {
+		k.log.Warn().EmbedObject(logbook.Shown).Uint32("volume", volume).Uint64("blocks", more.DamagedChecksums).Msg("the disk has damaged some of its checksums, which are computed again")
 	}
 	view := k.res.View() // The disk may have been attached since the last step.
 	v, _ := view.volume(volume)
@@ -167,7 +167,7 @@ func (k *Keeper) CountFaults(volume uint32, more Faults) {
 }
 
 // Faults returns those of our disk of a volume.
-func (k *Keeper) Faults(volume uint32) Faults {
+func (k *Manager) Faults(volume uint32) Faults {
 	view := k.lastView()
 	v, _ := view.volume(volume)
 	return k.faults.of(v)

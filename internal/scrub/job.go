@@ -9,10 +9,10 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/gossip"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file runs a scrub from its position to its end, and waits while something keeps it from going on.
@@ -32,7 +32,7 @@ var errManyDiffer = fmt.Errorf("more than %d blocks differ", manyBlocks)
 
 // job is a scrub or a one-off job while this node runs it.
 type job struct {
-	k        *Keeper
+	k        *Manager
 	begunAs  *control.Scrub
 	mayWrite bool // This node is the only Primary. The manager begins another job when that changes.
 	pacer    *pacer
@@ -47,16 +47,16 @@ type job struct {
 	appended   uint64 // The blocks in file.
 	// suspects are the extents in which the first pass has left blocks, from suspectsFrom on. Those before were compared by
 	// another job, so the second pass reads them all again.
-	suspects     []control.ScrubPlace
-	suspectsFrom control.ScrubPlace
+	suspects     []control.ScrubPosition
+	suspectsFrom control.ScrubPosition
 }
 
-func startJob(ctx context.Context, k *Keeper, s control.Scrub, view *View) *job {
-	j := &job{k: k, begunAs: &s, s: *fitted(s), view: *view, mayWrite: view.isOnlyPrimary(), ended: make(chan struct{}),
+func startJob(ctx context.Context, k *Manager, s control.Scrub, view *View) *job {
+	j := &job{k: k, begunAs: &s, s: *truncated(s), view: *view, mayWrite: view.isOnlyPrimary(), ended: make(chan struct{}),
 		pacer: &pacer{latencies: k.res.Latencies}, suspectsFrom: s.Position}
 	j.pacer.takeRates(view)
 	if s.IsRepairing {
-		j.suspectsFrom = control.ScrubPlace{Volume: math.MaxUint32}
+		j.suspectsFrom = control.ScrubPosition{Volume: math.MaxUint32}
 	}
 	ctx, j.cancel = context.WithCancel(ctx)
 	go func() {
@@ -105,13 +105,13 @@ func (j *job) run(ctx context.Context) {
 	}
 	j.s.Ended = time.Now().Unix()
 	j.report()
-	j.k.log.Info().Uint64("scrub", j.s.ID).Str("why", j.s.Why).Uint64("differing", j.s.Differing).Uint64("mended", j.s.Mended).
+	j.k.log.Info().Uint64("scrub", j.s.ID).Str("why", j.s.Why).Uint64("differing", j.s.Differing).Uint64("mended", j.s.Rewritten).
 		Uint64("repaired", j.s.Repaired).Uint64("left", j.s.Left).Msg("scrub " + string(j.s.State))
 }
 
 func (j *job) report() {
-	if mended := j.k.mends.takeAside(); !j.s.Options.IsErrand() || j.s.Options.KeepPart != nil {
-		j.count(mended)
+	if repaired := j.k.autoRepairs.takeCounts(); !j.s.Options.IsOneOff() || j.s.Options.KeepPart != nil {
+		j.count(repaired)
 	}
 	j.s.Step++
 	j.reportedAt = time.Now()
@@ -155,7 +155,7 @@ func whyWaiting(err error) (why string, passes bool) {
 	if o, ok := errors.AsType[obstacle](err); ok {
 		return o.Error(), true
 	}
-	for _, kind := range []error{mend.ErrInterrupted, mend.ErrNoGoodDisk, mend.ErrUnsupported, mend.ErrNotPrimary, mend.ErrOutOfRange} {
+	for _, kind := range []error{repair.ErrInterrupted, repair.ErrNoGoodDisk, repair.ErrUnsupported, repair.ErrNotPrimary, repair.ErrOutOfRange} {
 		if errors.Is(err, kind) {
 			return kind.Error(), true
 		}
@@ -184,7 +184,7 @@ func (j *job) runPasses(ctx context.Context) error {
 			j.beginSecondPass()
 		default:
 			j.s.State, j.s.Why = control.ScrubRunning, ""
-			return j.k.awaitMendAside(ctx)
+			return j.k.awaitAutoRepair(ctx)
 		}
 	}
 }
@@ -203,23 +203,23 @@ func (j *job) checkMany() error {
 
 // beginSecondPass goes back to the first block that was left. What is left then is counted anew.
 func (j *job) beginSecondPass() {
-	var from control.ScrubPlace
+	var from control.ScrubPosition
 	if len(j.s.Blocks) > 0 {
-		from = j.s.Blocks[0].ScrubPlace
-		from.Offset -= from.Offset % mend.ExtentBytes
+		from = j.s.Blocks[0].ScrubPosition
+		from.Offset -= from.Offset % repair.ExtentBytes
 	}
 	j.s.IsRepairing, j.s.Left, j.s.Blocks, j.s.Outvoted = true, 0, nil, 0
 	j.moveTo(from)
 }
 
-func (j *job) moveTo(p control.ScrubPlace) {
+func (j *job) moveTo(p control.ScrubPosition) {
 	j.s.Position = p
 	j.s.Done, j.s.Total = j.view.measure(p)
 	j.progress()
 }
 
 // save puts a change on stable storage.
-func (j *job) save(ctx context.Context, volume uint32, c mend.Change) error {
+func (j *job) save(ctx context.Context, volume uint32, c repair.Change) error {
 	if !j.view.Home.Stores() {
 		return errors.New("the daemon has no folder for saved blocks")
 	}
@@ -228,7 +228,7 @@ func (j *job) save(ctx context.Context, volume uint32, c mend.Change) error {
 	}
 	file, home := j.file, j.view.Home
 	save := func(dir string) error { return file.In(dir).Append(scrubbed.Block{Volume: volume, Change: c}) }
-	if _, err := aside(ctx, func() (any, error) { return nil, home.Use(kept.Scrubs, save) }); err != nil {
+	if _, err := withFileTimeout(ctx, func() (any, error) { return nil, home.Use(statefile.Scrubs, save) }); err != nil {
 		return err
 	}
 	j.appended++
@@ -247,21 +247,21 @@ func (j *job) noteCount(ctx context.Context) {
 	if j.appended == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gossip.ClosePatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gossip.CloseTimeout)
 	defer cancel()
 	file, count, home := j.file, j.appended, j.view.Home
 	note := func(dir string) error { return file.In(dir).NoteCount(count) }
-	if _, err := aside(ctx, func() (any, error) { return nil, home.Use(kept.Scrubs, note) }); err != nil {
+	if _, err := withFileTimeout(ctx, func() (any, error) { return nil, home.Use(statefile.Scrubs, note) }); err != nil {
 		j.k.log.Info().Err(err).Msg("the number of the saved blocks is not noted beside them")
 	}
 }
 
 // fileTimeout is how long a job waits for the file system of the saved blocks.
-const filePatience = time.Minute
+const fileTimeout = time.Minute
 
 // withFileTimeout runs f, which may hang on a file system, in a goroutine, and waits for it until fileTimeout or the
 // end of ctx.
-func aside[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
+func withFileTimeout[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
 	var value T
 	ended := make(chan error, 1)
 	go func() {
@@ -272,7 +272,7 @@ func aside[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
 	select {
 	case err := <-ended:
 		return value, err
-	case <-time.After(filePatience):
+	case <-time.After(fileTimeout):
 		return none, errors.New("the file system of the saved blocks does not answer")
 	case <-ctx.Done():
 		return none, ctx.Err()

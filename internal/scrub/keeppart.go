@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -26,7 +26,7 @@ func checkKeepPart(view *View, part control.ScrubKeepPart, primary uint8) error 
 	case !view.reaches(part.Node):
 		return fmt.Errorf("%s is not connected. 'urbdadm health' says what to do", view.name(part.Node))
 	}
-	if unable := view.Connected &^ view.Able & nodeSet(primary, part.Node); unable != 0 {
+	if unable := view.Connected &^ view.Capable & nodeSet(primary, part.Node); unable != 0 {
 		return fmt.Errorf("%s runs kernel DRBD, which cannot take part in a scrub", view.name(first(unable)))
 	}
 	return nil
@@ -38,47 +38,47 @@ func (j *job) keepPart(ctx context.Context) error {
 	v, _ := j.view.volume(part.Volume)
 	from, end := wholeBlocks(part.Offset, part.Bytes)
 	if end = min(end, v.Bytes); from >= end {
-		return mend.ErrOutOfRange
+		return repair.ErrOutOfRange
 	}
 	j.s.Left, j.s.Total = 0, end-from
 	for at := from; at < end; {
-		r := mend.Range{Offset: at, Bytes: uint32(min(mend.ExtentBytes-at%mend.ExtentBytes, end-at))}
-		if err := insist(ctx, func() error { return j.keepIn(ctx, part, r) }); err != nil {
+		r := repair.Range{Offset: at, Bytes: uint32(min(repair.ExtentBytes-at%repair.ExtentBytes, end-at))}
+		if err := retryInterrupted(ctx, func() error { return j.keepIn(ctx, part, r) }); err != nil {
 			return err
 		}
 		at += uint64(r.Bytes)
 		j.s.Done = at - from
 		j.progress()
 	}
-	return j.k.awaitMendAside(ctx)
+	return j.k.awaitAutoRepair(ctx)
 }
 
-func (j *job) keepIn(ctx context.Context, part control.ScrubKeepPart, r mend.Range) error {
+func (j *job) keepIn(ctx context.Context, part control.ScrubKeepPart, r repair.Range) error {
 	copies := j.copies(part.Volume)
 	report, err := copies.Compare(ctx, r)
 	if err != nil {
 		return err
 	}
-	var done, left []mend.Block
-	defer func() { j.countMended(done) }()
+	var done, left []repair.Block
+	defer func() { j.countRepaired(done) }()
 	for _, b := range report.Blocks {
-		policy := mend.Policy{Keep: &part.Node, Save: func(c mend.Change) error { return j.save(ctx, part.Volume, c) }}
+		policy := repair.Policy{Keep: &part.Node, Save: func(c repair.Change) error { return j.save(ctx, part.Volume, c) }}
 		if b.IsLost() && nodeSet(b.Unreadable()...)&nodeSet(part.Node) == 0 {
 			policy.GiveUp = true
 			if policy.StandIn, err = j.copyOnDisk(ctx, part, b.Offset); err != nil {
 				return err
 			}
 		}
-		switch outcome, err := j.k.mend(ctx, part.Volume, copies, b, policy); {
-		case errors.Is(err, mend.ErrNotTaken), err == nil && outcome == mend.Left:
+		switch outcome, err := j.k.repair(ctx, part.Volume, copies, b, policy); {
+		case errors.Is(err, repair.ErrNotTaken), err == nil && outcome == repair.Left:
 			left = append(left, b)
-		case outcome == mend.Mended:
+		case outcome == repair.Repaired:
 			done = append(done, b)
 		default:
-			return cmp.Or(err, mend.ErrInterrupted)
+			return cmp.Or(err, repair.ErrInterrupted)
 		}
 	}
-	j.s.Left += countBlocks(left, func(mend.Block) bool { return true })
+	j.s.Left += countBlocks(left, func(repair.Block) bool { return true })
 	return nil
 }
 

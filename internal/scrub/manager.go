@@ -12,7 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/gossip"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file keeps the record of one resource on one node, tells it to the peers, and starts and ends jobs.
@@ -21,15 +21,15 @@ import (
 const storeEvery = 10 * time.Second
 
 // Manager keeps the record of a resource's scrubs, and runs those for which this node is responsible.
-type Keeper struct {
-	*gossip.Keeper[Note, control.Scrubs]
+type Manager struct {
+	*gossip.Manager[Note, control.Scrubs]
 	res  Resource
 	log  zerolog.Logger
 	many uint64 // It is manyBlocks, except in tests.
 
-	mends    mends
-	faults   faultBook
-	learning learning
+	autoRepairs autoRepairs
+	faults      faultCounters
+	backfill    backfillState
 
 	pieces   chan Piece  // What a peer has sent of a saved block.
 	isGiving atomic.Bool // A saved block is being read for a peer.
@@ -48,12 +48,12 @@ type Keeper struct {
 	early    map[uint8]*control.Scrub // The complete scrub that a peer has sent, while it is ahead of the latest one.
 }
 
-// NewKeeper returns a manager that does nothing until Run is called.
-func NewKeeper(res Resource, home *kept.Home, turn Turn, log zerolog.Logger) *Keeper {
-	k := &Keeper{res: res, log: log, many: manyBlocks, mends: newMends(), faults: faultBook{home: home, log: log, volumes: map[uint32]diskFaults{}},
-		learning: learning{turn: turn, pacer: &pacer{latencies: res.Latencies}, learners: map[uint32]*learner{}},
+// NewManager returns a manager that does nothing until Run is called.
+func NewManager(res Resource, home *statefile.Home, turn BackfillLock, log zerolog.Logger) *Manager {
+	k := &Manager{res: res, log: log, many: manyBlocks, autoRepairs: newAutoRepairs(), faults: faultCounters{home: home, log: log, volumes: map[uint32]diskFaults{}},
+		backfill: backfillState{turn: turn, pacer: &pacer{latencies: res.Latencies}, backfillers: map[uint32]*backfiller{}},
 		pieces:   make(chan Piece, mostPieces), stamps: gossip.Stamps{}, early: map[uint8]*control.Scrub{}}
-	k.Keeper = gossip.New[Note, control.Scrubs](gossip.Record[Note]{Name: "the record of the scrubs", Home: home, Row: kept.ScrubRecord,
+	k.Manager = gossip.New[Note, control.Scrubs](gossip.Record[Note]{Name: "the record of the scrubs", Home: home, Row: statefile.ScrubRecord,
 		Log: log, Lock: &k.mu, Send: res.Send, Step: k.step, Load: func(read func(any) error) {
 			k.shelve(loadRecord(read, home, log))
 			k.faults.load()
@@ -62,12 +62,12 @@ func NewKeeper(res Resource, home *kept.Home, turn Turn, log zerolog.Logger) *Ke
 }
 
 // Take takes a peer's note. It does not block.
-func (k *Keeper) Take(from uint8, n Note) {
+func (k *Manager) Take(from uint8, n Note) {
 	k.takeBlockNote(from, n)
-	k.takeMendNote(n)
+	k.takeRepairNote(n)
 	k.mu.Lock()
-	n.Scrubs = withoutAbsurd(n.Scrubs)
-	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, Errand: n.Errand})
+	n.Scrubs = withoutInvalid(n.Scrubs)
+	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, OneOff: n.OneOff})
 	// A complete scrub comes in a note of its own, and waits until a latest one is known that is not older.
 	theirs := control.Scrubs{Complete: cmp.Or(n.Complete, k.early[from]), Latest: k.known.Latest}
 	if delete(k.early, from); isStray(theirs.Complete, theirs.Latest) {
@@ -82,18 +82,18 @@ func (k *Keeper) Take(from uint8, n Note) {
 }
 
 // Scrubs returns the record. A scrub that nobody in reach runs is shown as waiting.
-func (k *Keeper) Scrubs() control.Scrubs {
+func (k *Manager) Scrubs() control.Scrubs {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.shown(&k.view)
 }
 
-func (k *Keeper) shown(view *View) control.Scrubs {
+func (k *Manager) shown(view *View) control.Scrubs {
 	all := k.known
 	if view.Connected == 0 && len(view.stamps()) == 0 {
 		merge(&all, k.shelved.Scrubs)
 	}
-	for _, slot := range []slot{slotErrand, slotLatest} {
+	for _, slot := range []slot{slotOneOff, slotLatest} {
 		s := *slot.in(&all)
 		if !s.IsActive() {
 			continue
@@ -113,28 +113,28 @@ func (k *Keeper) shown(view *View) control.Scrubs {
 }
 
 // Run does the manager's work until ctx ends. It begins with the first Wake.
-func (k *Keeper) Run(ctx context.Context) {
-	k.Keeper.Run(ctx)
+func (k *Manager) Run(ctx context.Context) {
+	k.Manager.Run(ctx)
 	k.endJob()
-	k.learning.tasks.Wait()
+	k.backfill.tasks.Wait()
 	k.storeRecord(true)
 	k.Close()
 	k.faults.close(k.Loaded())
 }
 
-func (k *Keeper) step(ctx context.Context) {
+func (k *Manager) step(ctx context.Context) {
 	view := k.res.View()
 	k.followData(view)
 	k.steer(ctx, &view)
-	k.steerLearning(ctx, &view)
-	for able := view.Able; able != 0; able &= able - 1 {
+	k.steerBackfill(ctx, &view)
+	for able := view.Capable; able != 0; able &= able - 1 {
 		k.Tell(ctx, first(able), func(has *control.Scrubs, isHello bool) []Note { return k.notesFor(has, isHello, view.Self) })
 	}
 	k.storeRecord(false)
 }
 
 // shelve keeps what the file has until one of its disks is attached.
-func (k *Keeper) shelve(record fileRecord) {
+func (k *Manager) shelve(record fileRecord) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.shelved, k.isLoaded = fileRecord{Stamps: record.Stamps}, true
@@ -143,7 +143,7 @@ func (k *Keeper) shelve(record fileRecord) {
 
 // followData applies the rule "the record follows the data". A node without a disk must not carry its record over to
 // new data of the same name.
-func (k *Keeper) followData(view View) {
+func (k *Manager) followData(view View) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.view = view
@@ -167,14 +167,14 @@ func (k *Keeper) followData(view View) {
 }
 
 // storeRecord writes the record if it has changed, or its last write has failed. Mere progress waits for storeEvery, unless isLast.
-func (k *Keeper) storeRecord(isLast bool) {
+func (k *Manager) storeRecord(isLast bool) {
 	k.mu.Lock()
 	record := fileRecord{Version: recordVersion, Stamps: maps.Clone(k.stamps), Scrubs: k.known}
 	// A file that has not been compared with our disks yet must stay.
 	mayStore := k.isLoaded && record.Since != 0 && !k.shelved.Stamps.Overlap(k.stamps) && (len(k.stamps) > 0 || len(k.shelved.Stamps) == 0 || record.Latest != nil)
 	k.mu.Unlock()
 	old := k.storedAs
-	isSame := !k.IsUnstored() && maps.Equal(old.Stamps, record.Stamps) && old.Since == record.Since && old.Complete == record.Complete && old.Errand == record.Errand
+	isSame := !k.IsUnstored() && maps.Equal(old.Stamps, record.Stamps) && old.Since == record.Since && old.Complete == record.Complete && old.OneOff == record.OneOff
 	isProgress := isSameRun(old.Latest, record.Latest) && record.Latest.State == control.ScrubRunning && old.Latest.Saved == record.Latest.Saved
 	if !mayStore || isSame && (old.Latest == record.Latest || isProgress && !isLast && time.Since(k.storedAt) < storeEvery) {
 		return
@@ -184,7 +184,7 @@ func (k *Keeper) storeRecord(isLast bool) {
 }
 
 // notesFor returns what a peer lacks. The caller holds k.mu.
-func (k *Keeper) notesFor(has *control.Scrubs, isHello bool, self uint8) (notes []Note) {
+func (k *Manager) notesFor(has *control.Scrubs, isHello bool, self uint8) (notes []Note) {
 	if since := k.known.Since; isHello || since != 0 && (has.Since == 0 || since < has.Since) {
 		has.Since = since
 		notes = append(notes, Note{Since: since, IsHello: isHello})
@@ -202,10 +202,10 @@ func (k *Keeper) notesFor(has *control.Scrubs, isHello bool, self uint8) (notes 
 }
 
 // dueScrub returns the scrub that this node has to run, or nil. A one-off job comes first.
-func (k *Keeper) dueScrub(view *View) *control.Scrub {
+func (k *Manager) dueScrub(view *View) *control.Scrub {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, s := range []*control.Scrub{k.known.Errand, k.known.Latest} {
+	for _, s := range []*control.Scrub{k.known.OneOff, k.known.Latest} {
 		if s.IsActive() && view.runner(s) == view.Self {
 			return s
 		}
@@ -214,7 +214,7 @@ func (k *Keeper) dueScrub(view *View) *control.Scrub {
 }
 
 // steer ends a job that is no longer due, and begins one that is.
-func (k *Keeper) steer(ctx context.Context, view *View) {
+func (k *Manager) steer(ctx context.Context, view *View) {
 	if j := k.job; j != nil && isSameRun(k.dueScrub(view), j.begunAs) && j.mayWrite == view.isOnlyPrimary() {
 		j.pacer.takeRates(view)
 		return
@@ -226,31 +226,31 @@ func (k *Keeper) steer(ctx context.Context, view *View) {
 	}
 	*view = k.res.View() // A job must not begin with a view that is older than its command.
 	// A node that does not see all disks may have an old record, so it leaves the record as it is.
-	if view.runner(due) != view.Self || !due.Options.IsErrand() && view.checkDisks() != nil {
+	if view.runner(due) != view.Self || !due.Options.IsOneOff() && view.checkDisks() != nil {
 		return
 	}
 	s := *due
-	s.Turn, s.Node, s.State, s.Why = s.Turn+1, view.Self, control.ScrubRunning, ""
+	s.Takeovers, s.Node, s.State, s.Why = s.Takeovers+1, view.Self, control.ScrubRunning, ""
 	s.HadPrimary = s.HadPrimary || view.isOnlyPrimary()
 	k.report(s)
-	k.mends.takeAside()
+	k.autoRepairs.takeCounts()
 	k.job = startJob(ctx, k, s, view)
 }
 
 // report takes a new version of a scrub that this node runs.
-func (k *Keeper) report(s control.Scrub) {
+func (k *Manager) report(s control.Scrub) {
 	var news control.Scrubs
 	*slotOf(s.Options).in(&news) = &s
 	k.mu.Lock()
 	switch {
 	case s.State != control.ScrubFinished:
-	case !s.Options.IsErrand():
+	case !s.Options.IsOneOff():
 		news.Complete = &s
 	case s.Options.GiveUp != nil && k.known.Complete != nil && s.Left == 0:
 		news.Complete = withoutBlocks(*k.known.Complete, *s.Options.GiveUp, 1, func(b control.ScrubBlocks) bool { return b.IsLost })
 	case s.Options.KeepPart != nil && k.known.Complete != nil && s.Left == 0:
 		part := s.Options.KeepPart
-		news.Complete = withoutBlocks(*k.known.Complete, part.ScrubPlace, part.Bytes, func(control.ScrubBlocks) bool { return true })
+		news.Complete = withoutBlocks(*k.known.Complete, part.ScrubPosition, part.Bytes, func(control.ScrubBlocks) bool { return true })
 	}
 	merge(&k.known, news)
 	k.mu.Unlock()
@@ -258,7 +258,7 @@ func (k *Keeper) report(s control.Scrub) {
 }
 
 // endJob ends the job if there is one, and keeps what it has done since its last report.
-func (k *Keeper) endJob() {
+func (k *Manager) endJob() {
 	if k.job == nil {
 		return
 	}
@@ -268,11 +268,11 @@ func (k *Keeper) endJob() {
 	defer k.mu.Unlock()
 	at := slotOf(last.Options).in(&k.known)
 	now := *at
-	if now == nil || now.ID != last.ID || now.Turn != last.Turn || now.Step >= last.Step {
+	if now == nil || now.ID != last.ID || now.Takeovers != last.Takeovers || now.Step >= last.Step {
 		return
 	}
 	if now.Order != last.Order { // A command has come between.
 		last.Order, last.Node, last.Options, last.State, last.Why, last.Ended = now.Order, now.Node, now.Options, now.State, now.Why, now.Ended
 	}
-	*at = fitted(last)
+	*at = truncated(last)
 }

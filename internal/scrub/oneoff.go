@@ -11,7 +11,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/pause"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/unit"
@@ -21,11 +21,11 @@ import (
 
 // retryInterrupted calls f, with exponential backoff, until it returns anything but repair.ErrInterrupted. It gives up
 // when the delay exceeds longestPause, because an administrator's command is waiting for the result.
-func insist(ctx context.Context, f func() error) (err error) {
+func retryInterrupted(ctx context.Context, f func() error) (err error) {
 	backoff := pause.Backoff{First: firstPause}
 	for {
 		delay := backoff.Next()
-		if err = f(); !errors.Is(err, mend.ErrInterrupted) || delay > longestPause {
+		if err = f(); !errors.Is(err, repair.ErrInterrupted) || delay > longestPause {
 			return err
 		}
 		if err := pause.For(ctx, delay); err != nil {
@@ -41,20 +41,20 @@ func (j *job) giveUp(ctx context.Context) error {
 	place.Offset -= place.Offset % unit.BlockSize
 	v, ok := j.view.volumeAt(place)
 	if !ok || v.Number != place.Volume {
-		return mend.ErrOutOfRange
+		return repair.ErrOutOfRange
 	}
 	copies := j.copies(v.Number)
-	return insist(ctx, func() error {
-		report, err := copies.Compare(ctx, mend.Range{Offset: place.Offset, Bytes: uint32(min(unit.BlockSize, v.Bytes-place.Offset))})
+	return retryInterrupted(ctx, func() error {
+		report, err := copies.Compare(ctx, repair.Range{Offset: place.Offset, Bytes: uint32(min(unit.BlockSize, v.Bytes-place.Offset))})
 		for _, b := range report.Blocks {
 			if err != nil || !b.IsLost() {
 				continue
 			}
-			var outcome mend.Outcome
-			if outcome, err = j.k.mend(ctx, v.Number, copies, b, mend.Policy{GiveUp: true}); outcome == mend.Mended {
-				j.s.Mended = 1
+			var outcome repair.Outcome
+			if outcome, err = j.k.repair(ctx, v.Number, copies, b, repair.Policy{GiveUp: true}); outcome == repair.Repaired {
+				j.s.Rewritten = 1
 			} else if err == nil {
-				err = mend.ErrInterrupted
+				err = repair.ErrInterrupted
 			}
 		}
 		return err
@@ -62,12 +62,12 @@ func (j *job) giveUp(ctx context.Context) error {
 }
 
 // withoutBlocks returns the next version of a complete scrub, which no longer lists some of the blocks that a range touches.
-func withoutBlocks(s control.Scrub, p control.ScrubPlace, size uint64, isMended func(control.ScrubBlocks) bool) *control.Scrub {
+func withoutBlocks(s control.Scrub, p control.ScrubPosition, size uint64, isRepaired func(control.ScrubBlocks) bool) *control.Scrub {
 	from, end := wholeBlocks(p.Offset, size)
 	var blocks []control.ScrubBlocks
 	var gone []uint64 // The sectors of one block may be listed apart.
 	for _, b := range s.Blocks {
-		if !isMended(b) || b.Volume != p.Volume || b.Offset >= end || b.Offset+b.Bytes <= from {
+		if !isRepaired(b) || b.Volume != p.Volume || b.Offset >= end || b.Offset+b.Bytes <= from {
 			blocks = append(blocks, b)
 			continue
 		}
@@ -94,7 +94,7 @@ func wholeBlocks(offset, size uint64) (from, end uint64) {
 // written since, and Differing those that had several losers.
 func (j *job) undo(ctx context.Context) error {
 	j.s.Repaired, j.s.Left, j.s.Differing, j.s.Done = 0, 0, 0, 0
-	saved, err := aside(ctx, func() (savedBlocks, error) { return indexSaved(j.view.dir(), j.begunAs.Options.Undo) })
+	saved, err := withFileTimeout(ctx, func() (savedBlocks, error) { return indexSaved(j.view.dir(), j.begunAs.Options.Undo) })
 	if err != nil {
 		return err
 	}
@@ -134,9 +134,9 @@ func (j *job) undoBlock(ctx context.Context, b scrubbed.Block) error {
 		j.s.Differing++
 		return nil
 	}
-	return insist(ctx, func() error {
+	return retryInterrupted(ctx, func() error {
 		outcome, err := j.copies(b.Volume).Undo(ctx, b.Change, losers[0])
-		if outcome == mend.Mended {
+		if outcome == repair.Repaired {
 			j.s.Repaired++
 		} else if err == nil {
 			j.s.Left++
@@ -166,7 +166,7 @@ func (j *job) checkAllSaved(saved savedBlocks) error {
 type savedBlocks struct {
 	files   []scrubbed.File
 	nodes   uint32
-	last    map[control.ScrubPlace]int // The number of each block's last record. The repair behind an earlier record was never written.
+	last    map[control.ScrubPosition]int // The number of each block's last record. The repair behind an earlier record was never written.
 	records uint64
 	damage  error
 }
@@ -179,9 +179,9 @@ func indexSaved(dir string, id uint64) (saved savedBlocks, err error) {
 	for _, f := range saved.files {
 		saved.nodes |= nodeSet(f.Node)
 	}
-	saved.last = map[control.ScrubPlace]int{}
+	saved.last = map[control.ScrubPosition]int{}
 	saved.damage, err = saved.each(func(b scrubbed.Block, record int) error {
-		saved.last[control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}] = record
+		saved.last[control.ScrubPosition{Volume: b.Volume, Offset: b.Offset}] = record
 		saved.records++
 		return nil
 	})
@@ -207,7 +207,7 @@ func (s savedBlocks) each(f func(b scrubbed.Block, record int) error) (damage, e
 
 func (s savedBlocks) send(ctx context.Context, out chan<- scrubbed.Block) error {
 	damage, err := s.each(func(b scrubbed.Block, record int) error {
-		if s.last[control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}] != record {
+		if s.last[control.ScrubPosition{Volume: b.Volume, Offset: b.Offset}] != record {
 			return nil
 		}
 		select {

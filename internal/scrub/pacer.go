@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/scrub/mend"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/internal/scrub/repair"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -35,7 +35,7 @@ type pacer struct {
 	endedAt time.Time // When a comparison has ended last.
 	dueAt   time.Time // When the rate allows the next comparison.
 
-	courtesy   courtesy
+	throttle   throttle
 	isSampling bool
 	sampled    Latencies
 	sampledAt  time.Time
@@ -54,11 +54,11 @@ func (p *pacer) takeRates(view *View) {
 }
 
 // pace wraps copies, so that its comparisons wait for the pacer. A query for holes reads nothing, and does not wait.
-func (p *pacer) pace(volume uint32, copies mend.Volume) mend.Volume {
-	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
-		if r.Kind != look.Holes {
+func (p *pacer) pace(volume uint32, copies repair.Volume) repair.Volume {
+	return func(ctx context.Context, r compare.Request, data []byte) (compare.Result, error) {
+		if r.Kind != compare.Holes {
 			if err := p.begin(ctx, volume, r); err != nil {
-				return look.Result{}, err
+				return compare.Result{}, err
 			}
 			defer p.end()
 		}
@@ -66,7 +66,7 @@ func (p *pacer) pace(volume uint32, copies mend.Volume) mend.Volume {
 	}
 }
 
-func (p *pacer) begin(ctx context.Context, volume uint32, r look.Request) error {
+func (p *pacer) begin(ctx context.Context, volume uint32, r compare.Request) error {
 	w := &waiter{r.Sector, make(chan struct{}, 1)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,7 +107,7 @@ func (p *pacer) wakeFirst() {
 }
 
 func (p *pacer) admit(now time.Time, volume, bytes uint32) bool {
-	if now.Before(p.dueAt) || p.running >= p.courtesy.allowed(now) {
+	if now.Before(p.dueAt) || p.running >= p.throttle.allowed(now) {
 		return false
 	}
 	p.running++
@@ -147,7 +147,7 @@ func (p *pacer) sample(ctx context.Context) {
 	now := time.Now()
 	if !p.sampledAt.IsZero() {
 		isDisturbed := p.running > 0 || p.endedAt.Add(wake).After(p.sampledAt)
-		p.courtesy.observe(counts.since(&p.sampled), isDisturbed, now, now.Sub(p.sampledAt))
+		p.throttle.observe(counts.since(&p.sampled), isDisturbed, now, now.Sub(p.sampledAt))
 	}
 	p.sampled, p.sampledAt = counts, now
 }

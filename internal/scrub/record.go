@@ -15,8 +15,8 @@ import (
 type Note struct {
 	control.Scrubs
 	// These two name a volume in which a block of the receiver's disk was repaired, because it was wrong or unreadable.
-	MendedRot        *uint32 `json:"mended-rot,omitempty"`
-	MendedUnreadable *uint32 `json:"mended-unreadable,omitempty"`
+	RepairedCorrupt    *uint32 `json:"mended-rot,omitempty"`
+	RepairedUnreadable *uint32 `json:"mended-unreadable,omitempty"`
 	// IsHello says that the sender has just met the receiver, and wants to be told everything.
 	IsHello bool `json:"is-hello,omitempty"`
 
@@ -29,19 +29,19 @@ type Note struct {
 type slot int
 
 const (
-	slotErrand slot = iota
+	slotOneOff slot = iota
 	slotComplete
 	slotLatest
 	slots
 )
 
 func (s slot) in(all *control.Scrubs) **control.Scrub {
-	return [slots]**control.Scrub{&all.Errand, &all.Complete, &all.Latest}[s]
+	return [slots]**control.Scrub{&all.OneOff, &all.Complete, &all.Latest}[s]
 }
 
 func slotOf(o control.ScrubOptions) slot {
-	if o.IsErrand() {
-		return slotErrand
+	if o.IsOneOff() {
+		return slotOneOff
 	}
 	return slotLatest
 }
@@ -49,13 +49,13 @@ func slotOf(o control.ScrubOptions) slot {
 func overwrites(o control.ScrubOptions) bool { return o.Repair || o.Keep != nil }
 
 func isNewer(a, b *control.Scrub) bool {
-	return a != nil && (b == nil || cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Order, b.Order), cmp.Compare(a.Turn, b.Turn),
+	return a != nil && (b == nil || cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Order, b.Order), cmp.Compare(a.Takeovers, b.Takeovers),
 		cmp.Compare(a.Node, b.Node), cmp.Compare(a.Step, b.Step)) > 0)
 }
 
 // isSameRun reports whether two versions differ in nothing but progress.
 func isSameRun(a, b *control.Scrub) bool {
-	return a != nil && b != nil && a.ID == b.ID && a.Order == b.Order && a.Turn == b.Turn && a.Node == b.Node
+	return a != nil && b != nil && a.ID == b.ID && a.Order == b.Order && a.Takeovers == b.Takeovers && a.Node == b.Node
 }
 
 // highestID is a date in the year 36812. A scrub gets a higher ID than the one before, so there has to be room above it.
@@ -63,14 +63,14 @@ const highestID = 1 << 40
 
 // withoutInvalid drops the scrubs that no daemon can have made. A file of 0.4 has no checksum, and its reader passes it
 // on to the peers. A scrub that is merely wrong is harmless once the next one has ended, because that gets a higher ID.
-func withoutAbsurd(all control.Scrubs) control.Scrubs {
+func withoutInvalid(all control.Scrubs) control.Scrubs {
 	states := []control.ScrubState{control.ScrubRunning, control.ScrubWaiting, control.ScrubStopped, control.ScrubAsking, control.ScrubFinished}
 	for slot := range slots {
 		s := *slot.in(&all)
 		if s == nil {
 			continue
 		}
-		fitsSlot := s.Options.IsErrand() == (slot == slotErrand) && (slot != slotComplete || s.State == control.ScrubFinished)
+		fitsSlot := s.Options.IsOneOff() == (slot == slotOneOff) && (slot != slotComplete || s.State == control.ScrubFinished)
 		if !fitsSlot || s.ID > highestID || s.Node >= 32 || !slices.Contains(states, s.State) {
 			*slot.in(&all) = nil
 		}
@@ -100,7 +100,7 @@ func merge(into *control.Scrubs, from control.Scrubs) {
 	}
 	for s := range slots {
 		if theirs := *s.in(&from); isNewer(theirs, *s.in(into)) {
-			*s.in(into) = fitted(*theirs)
+			*s.in(into) = truncated(*theirs)
 		}
 	}
 }
@@ -112,7 +112,7 @@ const (
 )
 
 // truncated returns a copy of a scrub that fits into a note, and has no control characters.
-func fitted(s control.Scrub) *control.Scrub {
+func truncated(s control.Scrub) *control.Scrub {
 	plain := func(text string, most int) string {
 		return strings.Map(func(r rune) rune { return max(r, ' ') }, strings.ToValidUTF8(text[:min(len(text), most)], "?"))
 	}
@@ -132,6 +132,6 @@ func encode(value any) []byte {
 	return text
 }
 
-func comparePlaces(a, b control.ScrubPlace) int {
+func comparePositions(a, b control.ScrubPosition) int {
 	return cmp.Or(cmp.Compare(a.Volume, b.Volume), cmp.Compare(a.Offset, b.Offset))
 }

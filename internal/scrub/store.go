@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/gossip"
 	"github.com/urbd/urbd/internal/health/logbook"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -26,14 +26,14 @@ type fileRecord struct {
 }
 
 // loadRecord returns what the file has. What cannot be used counts as missing, because the peers know the same.
-func loadRecord(read func(into any) error, home *kept.Home, log zerolog.Logger) (record fileRecord) {
-	path := home.Path(kept.ScrubRecord)
+func loadRecord(read func(into any) error, home *statefile.Home, log zerolog.Logger) (record fileRecord) {
+	path := home.Path(statefile.ScrubRecord)
 	err := read(&record)
 	if err == nil && record.Version != recordVersion {
 		why := fmt.Errorf("it has format version %d, and this urbd knows only version %d", record.Version, recordVersion)
 		record, err = fileRecord{}, stored.Kind{}.Refuse(path, why)
 	}
-	if possible := withoutStrayComplete(withoutAbsurd(record.Scrubs)); possible != record.Scrubs {
+	if possible := withoutStrayComplete(withoutInvalid(record.Scrubs)); possible != record.Scrubs {
 		record.Scrubs, err = possible, stored.Kind{}.Refuse(path, errors.New("it has a scrub that cannot have been, which is left out"))
 	}
 	if stored.IsRefused(err) {

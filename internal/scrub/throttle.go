@@ -30,8 +30,8 @@ func (l Latencies) since(earlier *Latencies) Latencies {
 }
 
 const (
-	mostLooks = 6 // At a time, while applications are idle.
-	idleAfter = time.Second
+	maxComparisons = 6 // At a time, while applications are idle.
+	idleAfter      = time.Second
 
 	// At most one request in oneIn may be late. One in 300 leaves the 99th percentile alone.
 	oneIn = 300
@@ -54,7 +54,7 @@ const (
 // if it falls into a higher bucket than the usual 99th percentile, which happens at the latest when it takes twice as
 // long. Each request earns credit in an account. Late requests and lost time are charged to it, and the scrub pauses
 // while it is overdrawn.
-type courtesy struct {
+type throttle struct {
 	usual     [len(Latencies{})]usual
 	requestAt time.Time // When a request was last seen.
 	account   float64   // In requests.
@@ -68,10 +68,10 @@ type courtesy struct {
 }
 
 // allowed returns how many comparisons may run at a time.
-func (c *courtesy) allowed(now time.Time) int {
+func (c *throttle) allowed(now time.Time) int {
 	switch {
 	case now.Sub(c.requestAt) > idleAfter:
-		return mostLooks
+		return maxComparisons
 	case c.account < 0, c.measured < measureRequests && now.Sub(c.measuredAt) < measureAtMost:
 		return 0
 	}
@@ -79,14 +79,14 @@ func (c *courtesy) allowed(now time.Time) int {
 }
 
 // observe takes the requests that were answered within the last stretch of time.
-func (c *courtesy) observe(answered Latencies, isDisturbed bool, now time.Time, took time.Duration) {
+func (c *throttle) observe(answered Latencies, isDisturbed bool, now time.Time, took time.Duration) {
 	var all, cost float64
 	for kind := range answered {
 		h := &answered[kind]
 		if all += h.above(-1); isDisturbed {
 			cost += c.usual[kind].cost(h)
 		} else {
-			c.usual[kind].learn(h)
+			c.usual[kind].add(h)
 		}
 	}
 	wasIdle := now.Sub(c.requestAt) > idleAfter
@@ -107,7 +107,7 @@ func (c *courtesy) observe(answered Latencies, isDisturbed bool, now time.Time, 
 	case c.good < growEvery:
 		c.good++
 	default:
-		c.extra, c.good = min(c.extra+1, mostLooks-1), 0
+		c.extra, c.good = min(c.extra+1, maxComparisons-1), 0
 	}
 	if now.Sub(c.measuredAt) > measureEvery {
 		c.measuredAt, c.measured = now, 0
@@ -131,7 +131,7 @@ type usual struct {
 	all, sum float64
 }
 
-func (u *usual) learn(h *Histogram) {
+func (u *usual) add(h *Histogram) {
 	for i, n := range h.Counts {
 		u.counts[i] += float64(n)
 	}

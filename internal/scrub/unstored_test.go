@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
-func TestKeeper_StoresItsRecordWhenTheFolderWorksAgain(t *testing.T) {
+func TestManager_StoresItsRecordWhenTheFolderWorksAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, mib, mib)
 		synctest.Wait()
-		path := c.homes[1].Path(kept.ScrubRecord)
+		path := c.homes[1].Path(statefile.ScrubRecord)
 		must := func(err error) {
 			if err != nil {
 				t.Fatal(err)
@@ -35,7 +35,7 @@ func TestKeeper_StoresItsRecordWhenTheFolderWorksAgain(t *testing.T) {
 		c.shutDown(1)
 		c.boot(1)
 		synctest.Wait()
-		if all := c.keepers[1].Scrubs(); all.Complete == nil {
+		if all := c.managers[1].Scrubs(); all.Complete == nil {
 			t.Errorf("after a reboot the node knows %+v", all)
 		}
 	})

@@ -8,9 +8,9 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/gossip"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/prose"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/replication/checksum"
 )
 
@@ -19,40 +19,40 @@ import (
 // Resource is what a Manager needs from the daemon.
 type Resource interface {
 	View() View
-	Copies(volume uint32) mend.Volume
+	Copies(volume uint32) repair.Volume
 	// BlockOnDisk reads 4 KiB of our disk, whatever its state is, and checks nothing. It may hang.
 	BlockOnDisk(volume uint32, offset uint64) ([]byte, error)
 	// Latencies counts the requests that applications on this node have had answered.
 	Latencies(ctx context.Context) (Latencies, error)
 	// AskChecksums has our disk survey the region, or backfill the page, at an offset.
-	AskSums(ctx context.Context, volume uint32, kind checksum.Kind, offset uint64) (checksum.Result, error)
+	AskChecksums(ctx context.Context, volume uint32, kind checksum.Kind, offset uint64) (checksum.Result, error)
 	// NoteChecksumsFaults passes the new faults of our disk's checksums to Manager.CountFaults.
-	NoteSumsFaults(ctx context.Context, volume uint32) error
+	NoteChecksumsFaults(ctx context.Context, volume uint32) error
 	// Repair compares a range, has the Primary repair what needs no administrator, and stores a finding for the rest.
-	Mend(ctx context.Context, volume uint32, r mend.Range) error
+	Repair(ctx context.Context, volume uint32, r repair.Range) error
 	Send(ctx context.Context, node uint8, n Note) error
 }
 
 // View is the state of a resource at one moment. A set of nodes has a bit for each node-id.
 type View struct {
-	Home      *kept.Home // It has the record and the saved blocks, unless the daemon stores nothing.
+	Home      *statefile.Home // It has the record and the saved blocks, unless the daemon stores nothing.
 	Self      uint8
 	Names     map[uint8]string
 	Primaries uint32
 	Connected uint32   // The peers that are connected.
-	Able      uint32   // Those of them that support scrubs.
+	Capable   uint32   // Those of them that support scrubs.
 	Volumes   []Volume // In the order of their numbers.
 }
 
 // Volume is a volume in a View.
 type Volume struct {
-	Number uint32
-	Bytes  uint64
-	Disks  uint32 // The nodes that are configured to have a disk.
-	Good   uint32 // Those of them that are UpToDate and in reach.
-	Stamp  uint64 // It names the meta data of our disk. It is 0 without a disk.
-	Rate   uint64 // The limit that the options set, in bytes per second, or 0.
-	Sums   Sums
+	Number    uint32
+	Bytes     uint64
+	Disks     uint32 // The nodes that are configured to have a disk.
+	Good      uint32 // Those of them that are UpToDate and in reach.
+	Stamp     uint64 // It names the meta data of our disk. It is 0 without a disk.
+	Rate      uint64 // The limit that the options set, in bytes per second, or 0.
+	Checksums Checksums
 }
 
 func nodeSet(nodes ...uint8) (set uint32) {
@@ -76,7 +76,7 @@ func (v *View) reaches(node uint8) bool { return (v.Connected|nodeSet(v.Self))&n
 
 // runner returns the node that is responsible for a scrub. A one-off job stays on the node that was Primary when it was given.
 func (v *View) runner(s *control.Scrub) uint8 {
-	if primary, ok := v.onlyPrimary(); ok && !s.Options.IsErrand() {
+	if primary, ok := v.onlyPrimary(); ok && !s.Options.IsOneOff() {
 		return primary
 	}
 	return s.Node
@@ -93,7 +93,7 @@ func (v *View) checkPrograms() error {
 	for _, vol := range v.Volumes {
 		needed |= vol.Good
 	}
-	if unable := needed & v.Connected &^ v.Able; unable != 0 {
+	if unable := needed & v.Connected &^ v.Capable; unable != 0 {
 		return obstacle(v.name(first(unable)) + " runs kernel DRBD, which cannot take part in a scrub")
 	}
 	return nil
@@ -125,7 +125,7 @@ func (v *View) volume(number uint32) (Volume, bool) {
 }
 
 // volumeAt returns the first volume that has bytes at or after a position.
-func (v *View) volumeAt(p control.ScrubPlace) (Volume, bool) {
+func (v *View) volumeAt(p control.ScrubPosition) (Volume, bool) {
 	i := slices.IndexFunc(v.Volumes, func(vol Volume) bool { return vol.Number > p.Volume || vol.Number == p.Volume && p.Offset < vol.Bytes })
 	if i < 0 {
 		return Volume{}, false
@@ -134,7 +134,7 @@ func (v *View) volumeAt(p control.ScrubPlace) (Volume, bool) {
 }
 
 // measure returns how many bytes come before a position, and how many there are in all.
-func (v *View) measure(p control.ScrubPlace) (before, all uint64) {
+func (v *View) measure(p control.ScrubPosition) (before, all uint64) {
 	for _, vol := range v.Volumes {
 		all += vol.Bytes
 		if vol.Number < p.Volume {
@@ -162,5 +162,5 @@ func (v View) dir() string {
 	if !v.Home.Stores() {
 		return ""
 	}
-	return v.Home.Path(kept.Scrubs)
+	return v.Home.Path(statefile.Scrubs)
 }

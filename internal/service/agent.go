@@ -20,13 +20,13 @@ import (
 type step string
 
 const (
-	stepLook      step = "look"
+	stepStatus    step = "look"
 	stepCheck     step = "check"   // Say what speaks against Service, and what would be done for it.
 	stepInstall   step = "install" // Write Service with systemd's files, and have a promoter run.
 	stepMode      step = "mode"    // Change only the mode of the service that the node has.
 	stepRemove    step = "remove"
-	stepAttract   step = "attract" // For moveLifetime, the service is to run here.
-	stepRepel     step = "repel"   // For moveLifetime, it is to run elsewhere.
+	stepPrefer    step = "attract" // For moveTTL, the service is to run here.
+	stepBan       step = "repel"   // For moveTTL, it is to run elsewhere.
 	stepEndMove   step = "end-move"
 	stepHistory   step = "history"
 	stepPrimary   step = "primary"
@@ -36,8 +36,8 @@ const (
 	stepStartUnits  step = "start-units"  // Start Units, in the order of the service.
 )
 
-// moveLifetime is how long the promoters obey a move whose command has fallen silent.
-const moveLifetime = 10 * time.Second
+// moveTTL is how long the promoters obey a move whose command has fallen silent.
+const moveTTL = 10 * time.Second
 
 type request struct {
 	Step     step                 `json:"Step"`
@@ -45,12 +45,12 @@ type request struct {
 	Service  *servicefile.Service `json:"Service"`
 	Planned  []PlannedVolume      `json:"Planned,omitempty"`
 	Mode     servicefile.Mode     `json:"Mode"`
-	Why      string               `json:"Why"` // for stepAttract and stepRepel, as in servicefile.Move
+	Why      string               `json:"Why"` // for stepPrefer and stepBan, as in servicefile.Move
 	Units    []string             `json:"Units"`
 }
 
-// state is what a node has.
-type state struct {
+// nodeState is what a node has.
+type nodeState struct {
 	Service *servicefile.Service `json:"Service"` // nil if it has none, or one that cannot be read
 	HasFile bool                 `json:"HasFile"`
 	Status  *servicefile.Status  `json:"Status"` // nil if no promoter is at work
@@ -70,19 +70,19 @@ type state struct {
 	History  servicefile.History `json:"History"`  // for stepHistory
 	Active   []string            `json:"Active"`   // for stepActiveUnits
 
-	// Doubts name the units that could not be kept to one node. They refuse a set-up, but a service that exists goes on.
-	Doubts []string `json:"Doubts"`
-	Unsure []string `json:"Unsure"` // It is members.Set.Unsure.
+	// UnitProblems name the units that could not be kept to one node. They refuse a set-up, but a service that exists goes on.
+	UnitProblems []string `json:"Doubts"`
+	Ambiguous    []string `json:"Unsure"` // It is members.Set.Unsure.
 }
 
 // Handler returns the agent's handler for the requests of this package. setup is the path of urbdsetup.
 func Handler(setup string) remote.Handler {
-	return remote.Handle(func(_ release.Level, q *request, s *state) error {
+	return remote.Handle(func(_ release.Level, q *request, s *nodeState) error {
 		return s.do(q, setup)
 	})
 }
 
-func (s *state) do(q *request, setup string) (err error) {
+func (s *nodeState) do(q *request, setup string) (err error) {
 	ctx, name := context.Background(), q.Resource
 	switch {
 	case CheckName(name) != nil:
@@ -91,7 +91,7 @@ func (s *state) do(q *request, setup string) (err error) {
 		return q.Service.Check()
 	}
 	switch q.Step {
-	case stepLook:
+	case stepStatus:
 	case stepCheck:
 		if len(q.Planned) > 0 {
 			err = s.checkPlanned(ctx, name, q.Service, q.Planned)
@@ -104,8 +104,8 @@ func (s *state) do(q *request, setup string) (err error) {
 		err = setMode(ctx, name, q.Mode)
 	case stepRemove:
 		err = RemoveHere(name)
-	case stepAttract, stepRepel:
-		err = servicefile.WriteMove(name, &servicefile.Move{Here: q.Step == stepAttract, Until: servicefile.Now() + moveLifetime, Why: q.Why})
+	case stepPrefer, stepBan:
+		err = servicefile.WriteMove(name, &servicefile.Move{Here: q.Step == stepPrefer, Until: servicefile.Now() + moveTTL, Why: q.Why})
 	case stepHistory:
 		s.History, err = servicefile.ReadHistory(name)
 	case stepActiveUnits:
@@ -119,17 +119,17 @@ func (s *state) do(q *request, setup string) (err error) {
 	default:
 		return fmt.Errorf("the step %q is unknown", q.Step)
 	}
-	s.look(name)
+	s.refresh(name)
 	return err
 }
 
-func (s *state) look(name string) {
-	s.Service, s.Status, _ = servicefile.Look(name) // The promoter reports a file that cannot be read.
+func (s *nodeState) refresh(name string) {
+	s.Service, s.Status, _ = servicefile.Load(name) // The promoter reports a file that cannot be read.
 	s.HasFile, s.IsHere = servicefile.Exists(name), promoter.IsHere(name)
 	if s.Status != nil {
 		s.Log = s.Status.Log
 	}
-	r, err := promoter.Look(name)
+	r, err := promoter.LoadResource(name)
 	if err != nil {
 		s.Down = err.Error()
 		return
@@ -145,7 +145,7 @@ func (s *state) look(name string) {
 }
 
 func install(ctx context.Context, name string, s *servicefile.Service) error {
-	r, err := promoter.Look(name)
+	r, err := promoter.LoadResource(name)
 	if err != nil {
 		return err
 	}

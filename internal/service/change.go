@@ -27,7 +27,7 @@ func (j *Job) Set(want *servicefile.Service) error {
 	if err := check(j.nodes, want); err != nil {
 		return remote.Unchanged(err)
 	}
-	if err := j.doubts(); err != nil {
+	if err := j.unitErrors(); err != nil {
 		return remote.Unchanged(err)
 	}
 	restarts := j.find(func(n *node) bool { return n.IsHere && (n.Service == nil || !n.Service.HasSameParts(want)) }) != nil
@@ -35,7 +35,7 @@ func (j *Job) Set(want *servicefile.Service) error {
 	if goOn, err := j.confirm(); !goOn {
 		return err
 	}
-	order := j.holderFirst()
+	order := j.activeFirst()
 	if restarts {
 		if err := j.stop(); err != nil {
 			return j.incomplete(err)
@@ -104,15 +104,15 @@ func (j *Job) showPlan(want *servicefile.Service, restarts bool) {
 	if len(want.Units) > 0 {
 		fmt.Fprintln(j.Out, "From now on the units can be started only on the node that has the service.")
 	}
-	switch holder := j.holder(); {
+	switch active := j.active(); {
 	case restarts:
-		fmt.Fprintf(j.Out, "The service is stopped on %s, and started again with its new parts.\n", holder.name)
-	case holder != nil && holder.IsHere:
-		fmt.Fprintf(j.Out, "The service stays on %s.\n", holder.name)
-	case holder != nil && holder.IsClient && !want.OnDiskless:
-		fmt.Fprintf(j.Out, "%s is Primary and has no disk. The service starts when you have run 'urbdadm secondary %s' there.\n", holder.name, j.Resource)
-	case holder != nil:
-		fmt.Fprintf(j.Out, "The service starts on %s, which is Primary.\n", holder.name)
+		fmt.Fprintf(j.Out, "The service is stopped on %s, and started again with its new parts.\n", active.name)
+	case active != nil && active.IsHere:
+		fmt.Fprintf(j.Out, "The service stays on %s.\n", active.name)
+	case active != nil && active.IsClient && !want.OnDiskless:
+		fmt.Fprintf(j.Out, "%s is Primary and has no disk. The service starts when you have run 'urbdadm secondary %s' there.\n", active.name, j.Resource)
+	case active != nil:
+		fmt.Fprintf(j.Out, "The service starts on %s, which is Primary.\n", active.name)
 	}
 	if j.isPair() || len(j.nodes) == 1 && j.nodes[0].Peers == 0 {
 		fmt.Fprintln(j.Out, "No other node takes it over by itself before there are three. 'urbdadm apply' adds nodes, or a witness.")
@@ -129,18 +129,18 @@ func (j *Job) start(s *servicefile.Service, order []*node, favoursFirst bool) er
 		failedBefore[n] = n.failures()
 		err := n.ask(request{Step: stepInstall, Service: s})
 		if err == nil && (i == 0 && favoursFirst || n.failsEverywhere()) {
-			err = n.attract()
+			err = n.prefer()
 		}
 		if err != nil {
 			return j.incomplete(err)
 		}
 	}
-	for p := (progress{}); ; time.Sleep(lookPeriod) {
-		if err := j.lookAtAll(); err != nil {
+	for p := (progress{}); ; time.Sleep(pollPeriod) {
+		if err := j.pollAll(); err != nil {
 			return j.incomplete(err)
 		}
 		running := j.find((*node).isRunning)
-		hasSettled, isIdle := p.note(running != nil, j.find((*node).isBusy) != nil)
+		hasSettled, isIdle := p.update(running != nil, j.find((*node).isBusy) != nil)
 		switch failed := j.find(func(n *node) bool { return n.failures() > failedBefore[n] }); {
 		case hasSettled:
 			fmt.Fprintf(j.Out, "The service of %s runs on %s.\n", j.Resource, running.name)
@@ -154,10 +154,10 @@ func (j *Job) start(s *servicefile.Service, order []*node, favoursFirst bool) er
 	}
 }
 
-// attract gives a node some seconds to take the service, without the pause that its earlier failures have earned it.
-func (n *node) attract() error {
-	for end := time.Now().Add(moveLifetime / 2); (!n.IsHere || n.failsEverywhere()) && time.Now().Before(end); time.Sleep(lookPeriod) {
-		if err := n.do(stepAttract); err != nil {
+// prefer gives a node some seconds to take the service, without the pause that its earlier failures have earned it.
+func (n *node) prefer() error {
+	for end := time.Now().Add(moveTTL / 2); (!n.IsHere || n.failsEverywhere()) && time.Now().Before(end); time.Sleep(pollPeriod) {
+		if err := n.do(stepPrefer); err != nil {
 			return err
 		}
 	}
@@ -166,7 +166,7 @@ func (n *node) attract() error {
 
 // setMode returns when all promoters go by the mode. The holder comes last, so that no other node takes the service over.
 func (j *Job) setMode(mode servicefile.Mode) error {
-	for _, n := range slices.Backward(j.holderFirst()) {
+	for _, n := range slices.Backward(j.activeFirst()) {
 		if err := n.askAndAwaitMode(request{Step: stepMode, Mode: mode}); err != nil {
 			return err
 		}
@@ -178,8 +178,8 @@ func (j *Job) setMode(mode servicefile.Mode) error {
 func (n *node) askAndAwaitMode(q request) error {
 	err := n.ask(q)
 	for err == nil && n.Status != nil && n.Service != nil && n.Status.Mode != n.Service.Mode {
-		time.Sleep(lookPeriod)
-		err = n.do(stepLook)
+		time.Sleep(pollPeriod)
+		err = n.do(stepStatus)
 	}
 	return err
 }
@@ -189,15 +189,15 @@ func (j *Job) stop() error {
 	if err := j.setMode(servicefile.Stopped); err != nil {
 		return err
 	}
-	for p := (progress{}); ; time.Sleep(lookPeriod) {
+	for p := (progress{}); ; time.Sleep(pollPeriod) {
 		n := j.find(func(n *node) bool { return n.IsHere || n.isBusy() })
 		if n == nil {
 			return nil
 		}
-		if _, isIdle := p.note(false, n.isBusy()); isIdle || n.Status != nil && n.Status.Stuck != "" {
+		if _, isIdle := p.update(false, n.isBusy()); isIdle || n.Status != nil && n.Status.Stuck != "" {
 			return fmt.Errorf("the service does not stop on %s: %s. 'urbdadm health %s' there says what to do", n.name, n.summary(), j.Resource)
 		}
-		if err := j.lookAtAll(); err != nil {
+		if err := j.pollAll(); err != nil {
 			return err
 		}
 	}
@@ -220,8 +220,8 @@ func (j *Job) SetMode(mode servicefile.Mode) error {
 		if err := check(j.nodes, s); err != nil {
 			return remote.Unchanged(err)
 		}
-		hasFailed := j.holder() == nil && !j.nodes[0].IsClient && j.nodes[0].failures() > 0
-		return j.start(s.InMode(mode), j.holderFirst(), hasFailed)
+		hasFailed := j.active() == nil && !j.nodes[0].IsClient && j.nodes[0].failures() > 0
+		return j.start(s.InMode(mode), j.activeFirst(), hasFailed)
 	case mode == servicefile.Paused:
 		if err := j.setMode(mode); err != nil {
 			return j.incomplete(err)
@@ -254,7 +254,7 @@ func (j *Job) Remove() error {
 	if goOn, err := j.confirm(); !goOn {
 		return err
 	}
-	for _, n := range slices.Backward(j.holderFirst()) { // The holder comes last, so that no other node takes the service over.
+	for _, n := range slices.Backward(j.activeFirst()) { // The holder comes last, so that no other node takes the service over.
 		if err := n.do(stepRemove); err != nil {
 			return j.incomplete(err)
 		}
@@ -276,13 +276,13 @@ func (j *Job) Show() error {
 	if s == nil {
 		return errors.Join(append(missed, j.noService())...)
 	}
-	state := map[servicefile.Mode]string{servicefile.Run: "does not run", servicefile.Paused: "is paused", servicefile.Stopped: "is stopped"}[s.Mode]
+	nodeState := map[servicefile.Mode]string{servicefile.Run: "does not run", servicefile.Paused: "is paused", servicefile.Stopped: "is stopped"}[s.Mode]
 	if n := j.find((*node).isRunning); n != nil && s.Mode == servicefile.Run {
-		state = "runs on " + n.name
+		nodeState = "runs on " + n.name
 	} else if n := j.find((*node).failsEverywhere); n != nil {
-		state = "fails on every node, and stays on " + n.name
+		nodeState = "fails on every node, and stays on " + n.name
 	}
-	fmt.Fprintf(j.Out, "The service of %s %s.\n%s\nThe node that is Primary\n", j.Resource, state, j.summaries())
+	fmt.Fprintf(j.Out, "The service of %s %s.\n%s\nThe node that is Primary\n", j.Resource, nodeState, j.summaries())
 	describe(j.Out, s)
 	if n := j.find(func(n *node) bool { return !s.Equal(n.Service) }); n != nil {
 		missed = append(missed, fmt.Errorf("%s does not have the same service as the others. Run 'urbdadm service %s resume' to give it that", n.name, j.Resource))

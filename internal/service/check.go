@@ -16,26 +16,26 @@ import (
 
 // This file is an agent's look at its node before a service is set up or moved there.
 
-func (s *state) refuse(format string, args ...any) {
+func (s *nodeState) refuse(format string, args ...any) {
 	s.Refusals = append(s.Refusals, fmt.Sprintf(format, args...))
 }
 
-func (s *state) plan(format string, args ...any) {
+func (s *nodeState) plan(format string, args ...any) {
 	s.Plan = append(s.Plan, fmt.Sprintf(format, args...))
 }
 
-func (s *state) check(ctx context.Context, name string, want *servicefile.Service) error {
-	r, err := promoter.Look(name)
+func (s *nodeState) check(ctx context.Context, name string, want *servicefile.Service) error {
+	r, err := promoter.LoadResource(name)
 	if err != nil {
 		return err
 	}
-	if why := promoter.Unfit(r); why != "" {
+	if why := promoter.WhyIneligible(r); why != "" {
 		return fmt.Errorf("%s", why)
 	}
 	return s.checkNode(ctx, r, want)
 }
 
-func (s *state) checkNode(ctx context.Context, r *control.Resource, want *servicefile.Service) error {
+func (s *nodeState) checkNode(ctx context.Context, r *control.Resource, want *servicefile.Service) error {
 	name := r.Name
 	if !systemd.IsRunning() {
 		return errors.New("this node does not run systemd, which a service needs. Use a cluster manager instead")
@@ -56,7 +56,7 @@ func (s *state) checkNode(ctx context.Context, r *control.Resource, want *servic
 }
 
 // checkUnused refuses a volume that somebody has mounted by hand, because the service could never leave this node.
-func (s *state) checkUnused(name string) {
+func (s *nodeState) checkUnused(name string) {
 	t, err := client.Examine(name)
 	if err == nil && len(t.Resources) == 1 && slices.ContainsFunc(t.Resources[0].Devices, func(d control.Device) bool { return d.Info.IsOpen }) {
 		s.refuse("%s is in use. Stop its users and unmount it: 'urbdadm health %[1]s' there names them", name)

@@ -31,15 +31,15 @@ type node struct {
 	name     string
 	resource string
 	session  *remote.Session
-	state
+	nodeState
 }
 
 func (n *node) ask(q request) error {
 	q.Resource = n.resource
-	var now state
+	var now nodeState
 	err := n.session.Ask(q, &now)
 	if err == nil {
-		n.state = now
+		n.nodeState = now
 	}
 	return err
 }
@@ -75,7 +75,7 @@ func (j *Job) reach(host string) (*node, error) {
 		return nil, err
 	}
 	n := &node{name: host, resource: j.Resource, session: session}
-	if err := n.do(stepLook); err != nil {
+	if err := n.do(stepStatus); err != nil {
 		_ = session.Close() // The first error says more.
 		return nil, err
 	}
@@ -113,23 +113,23 @@ func (j *Job) find(fits func(*node) bool) *node {
 
 func (j *Job) isPair() bool { return j.find(func(n *node) bool { return n.Peers == 1 }) != nil }
 
-// holder returns the node that has the service, or else the Primary, or nil.
-func (j *Job) holder() *node {
+// active returns the node that has the service, or else the Primary, or nil.
+func (j *Job) active() *node {
 	return cmp.Or(j.find(func(n *node) bool { return n.IsHere }), j.find(func(n *node) bool { return n.IsPrimary }))
 }
 
-// holderFirst returns the nodes in the order in which to let them run the service, so that it stays where it is.
-func (j *Job) holderFirst() []*node {
-	holder := j.holder()
-	if holder == nil {
+// activeFirst returns the nodes in the order in which to let them run the service, so that it stays where it is.
+func (j *Job) activeFirst() []*node {
+	active := j.active()
+	if active == nil {
 		return slices.Clone(j.nodes)
 	}
-	return append([]*node{holder}, slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n == holder })...)
+	return append([]*node{active}, slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n == active })...)
 }
 
 // service returns the service as its holder has it, or else as any node has it, or nil.
 func (j *Job) service() *servicefile.Service {
-	for _, n := range j.holderFirst() {
+	for _, n := range j.activeFirst() {
 		if n.Service != nil {
 			return n.Service
 		}
@@ -141,9 +141,9 @@ func (j *Job) noService() error {
 	return fmt.Errorf("%s has no service. Set one up with --mount, --address and --unit: 'urbdadm help service' explains them", j.Resource)
 }
 
-func (j *Job) lookAtAll() error {
+func (j *Job) pollAll() error {
 	for _, n := range j.nodes {
-		if err := n.do(stepLook); err != nil {
+		if err := n.do(stepStatus); err != nil {
 			return err
 		}
 	}
@@ -163,12 +163,12 @@ func (j *Job) confirm() (bool, error) {
 }
 
 const (
-	lookPeriod = 250 * time.Millisecond
+	pollPeriod = 250 * time.Millisecond
 	// settleTime is how long a service has to run before a command calls it started. The promoter notices a unit that
 	// ends right after its start within a second.
 	settleTime = 2 * time.Second
-	// idlePatience is how long a command waits while no node works on the service.
-	idlePatience = 30 * time.Second
+	// idleTimeout is how long a command waits while no node works on the service.
+	idleTimeout = 30 * time.Second
 )
 
 // progress tells from repeated looks whether a start has come to an end.
@@ -176,8 +176,8 @@ type progress struct {
 	runningSince, idleSince time.Time
 }
 
-// note takes a look's result. It reports whether the service has settled, and whether nothing has happened for too long.
-func (p *progress) note(isRunning, isBusy bool) (hasSettled, isIdle bool) {
+// update takes a look's result. It reports whether the service has settled, and whether nothing has happened for too long.
+func (p *progress) update(isRunning, isBusy bool) (hasSettled, isIdle bool) {
 	now := time.Now()
 	if !isRunning || p.runningSince.IsZero() {
 		p.runningSince = now
@@ -185,7 +185,7 @@ func (p *progress) note(isRunning, isBusy bool) (hasSettled, isIdle bool) {
 	if isRunning || isBusy || p.idleSince.IsZero() {
 		p.idleSince = now
 	}
-	return now.Sub(p.runningSince) >= settleTime, now.Sub(p.idleSince) >= idlePatience
+	return now.Sub(p.runningSince) >= settleTime, now.Sub(p.idleSince) >= idleTimeout
 }
 
 func (n *node) isRunning() bool { return n.phase() == servicefile.Running }
@@ -213,11 +213,11 @@ func (n *node) summary() string {
 	default:
 		words = append(words, string(s.Phase))
 	}
-	if n.Status.Obstacle != "" {
-		words = append(words, n.Status.Obstacle)
+	if n.Status.Blocker != "" {
+		words = append(words, n.Status.Blocker)
 	}
-	if n.Status.Objection != "" {
-		words = append(words, n.Status.Objection)
+	if n.Status.FailedChecks != "" {
+		words = append(words, n.Status.FailedChecks)
 	}
 	if n.Status.FailsEverywhere {
 		words = append(words, "it has failed on every node, and stays here")

@@ -15,7 +15,7 @@ import (
 // health, which raises no alarm meanwhile. A paused service stays paused, and gets back only the units that were active.
 //
 // It is a move to no node. The mode stays as it is, and a move ends by itself, so a service that is not paused starts
-// again within moveLifetime also if this command is killed, or its node fails.
+// again within moveTTL also if this command is killed, or its node fails.
 func (j *Job) WhileStopped(why string, work func() error) error {
 	defer j.close()
 	for _, host := range j.Hosts {
@@ -23,7 +23,7 @@ func (j *Job) WhileStopped(why string, work func() error) error {
 			return err
 		}
 	}
-	s, from := j.service(), j.holder()
+	s, from := j.service(), j.active()
 	isPaused := s != nil && s.Mode == servicefile.Paused
 	if isPaused && (from == nil || !from.IsHere) {
 		return j.inMaintenance(why, work)
@@ -40,10 +40,10 @@ func (j *Job) WhileStopped(why string, work func() error) error {
 	}
 	defer j.endMove()
 	fmt.Fprintf(j.Out, "Stopping the service on %s.\n", from.name)
-	err := j.vacate(why)
+	err := j.stopEverywhere(why)
 	if err == nil {
-		err = j.keepVacant(why, work)
-		failed := j.bringBack(from, why)
+		err = j.keepStopped(why, work)
+		failed := j.startAgain(from, why)
 		if failed == nil && isPaused {
 			return errors.Join(err, j.startActiveUnits(from, active))
 		} else if failed == nil {
@@ -75,15 +75,15 @@ func (j *Job) Maintain(why string, work func() error) error {
 // inMaintenance tells the nodes of work for which no service has to stop.
 func (j *Job) inMaintenance(why string, work func() error) error {
 	defer j.endMove()
-	j.renewVacancy(why)
-	return j.keepVacant(why, work)
+	j.renewStop(why)
+	return j.keepStopped(why, work)
 }
 
-// vacate returns when no node has the service.
-func (j *Job) vacate(why string) error {
-	for p := (progress{}); ; time.Sleep(lookPeriod) {
-		for _, n := range slices.Backward(j.holderFirst()) { // The holder comes last, so that no other node takes the service over.
-			if err := n.ask(request{Step: stepRepel, Why: why}); err != nil {
+// stopEverywhere returns when no node has the service.
+func (j *Job) stopEverywhere(why string) error {
+	for p := (progress{}); ; time.Sleep(pollPeriod) {
+		for _, n := range slices.Backward(j.activeFirst()) { // The holder comes last, so that no other node takes the service over.
+			if err := n.ask(request{Step: stepBan, Why: why}); err != nil {
 				return err
 			}
 		}
@@ -91,15 +91,15 @@ func (j *Job) vacate(why string) error {
 		if n == nil {
 			return nil
 		}
-		if _, isIdle := p.note(false, n.isBusy()); isIdle || n.Status != nil && n.Status.Stuck != "" {
+		if _, isIdle := p.update(false, n.isBusy()); isIdle || n.Status != nil && n.Status.Stuck != "" {
 			return fmt.Errorf("the service does not stop on %s: %s. 'urbdadm health %s' there says what to do", n.name, n.summary(), j.Resource)
 		}
 	}
 }
 
-// keepVacant renews the move for as long as work takes. While the command waits for a node that has died, the move ends
+// keepStopped renews the move for as long as work takes. While the command waits for a node that has died, the move ends
 // and another node may start the service. That service is left alone, and work then fails and says so.
-func (j *Job) keepVacant(why string, work func() error) error {
+func (j *Job) keepStopped(why string, work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
 	for {
@@ -108,16 +108,16 @@ func (j *Job) keepVacant(why string, work func() error) error {
 			return err
 		case <-time.After(time.Second):
 		}
-		j.renewVacancy(why)
+		j.renewStop(why)
 	}
 }
 
-func (j *Job) renewVacancy(why string) {
+func (j *Job) renewStop(why string) {
 	j.dropFailing(func(n *node) error {
-		if err := n.do(stepLook); err != nil || j.find(func(n *node) bool { return n.IsHere }) != nil {
+		if err := n.do(stepStatus); err != nil || j.find(func(n *node) bool { return n.IsHere }) != nil {
 			return err
 		}
-		return n.ask(request{Step: stepRepel, Why: why})
+		return n.ask(request{Step: stepBan, Why: why})
 	})
 }
 
@@ -130,17 +130,17 @@ func (j *Job) dropFailing(do func(*node) error) {
 	}
 }
 
-// lookAtSurvivors has fresh answers of all nodes that still answer, even if one has kept the command waiting.
-func (j *Job) lookAtSurvivors() {
+// pollSurvivors has fresh answers of all nodes that still answer, even if one has kept the command waiting.
+func (j *Job) pollSurvivors() {
 	for before := -1; before != len(j.nodes); {
 		before = len(j.nodes)
-		j.dropFailing(func(n *node) error { return n.do(stepLook) })
+		j.dropFailing(func(n *node) error { return n.do(stepStatus) })
 	}
 }
 
-// bringBack starts the service on the node that had it, unless another node has started it meanwhile.
-func (j *Job) bringBack(from *node, why string) error {
-	j.lookAtSurvivors()
+// startAgain starts the service on the node that had it, unless another node has started it meanwhile.
+func (j *Job) startAgain(from *node, why string) error {
+	j.pollSurvivors()
 	to := cmp.Or(j.find(func(n *node) bool { return n != from && n.IsHere }), from)
 	if !slices.Contains(j.nodes, to) {
 		return fmt.Errorf("the service was not started again, because %s does not answer. Check it with 'urbdadm health %s'", from.name, j.Resource)

@@ -27,7 +27,7 @@ func (j *Job) Move(to string) error {
 	if err != nil {
 		return remote.Unchanged(err)
 	}
-	s, from := j.service(), j.holder()
+	s, from := j.service(), j.active()
 	if s != nil && s.Mode == servicefile.Stopped {
 		s = nil
 	}
@@ -107,7 +107,7 @@ func (j *Job) cannotTake(n *node, s *servicefile.Service) error {
 		return fmt.Errorf("%s has no disk, and the service leaves it out. Choose another node, or set the service up with --on-diskless", n.name)
 	case n.Status == nil || n.Service == nil || n.Service.Mode != servicefile.Run:
 		return fmt.Errorf("no promoter is ready on %s. Run 'urbdadm service %s resume' to start it", n.name, j.Resource)
-	case n.Status.Obstacle != "" || n.Status.Stuck != "":
+	case n.Status.Blocker != "" || n.Status.Stuck != "":
 		return fmt.Errorf("%s: %s", n.name, n.summary())
 	}
 	return check([]*node{n}, s) // The promoter's own result may be some seconds old.
@@ -136,7 +136,7 @@ func (j *Job) moveService(from, to *node) error {
 	if err == nil || from == nil || from == to {
 		return err
 	}
-	j.lookAtSurvivors()
+	j.pollSurvivors()
 	if third := j.find(func(n *node) bool { return n != from && n != to && n.IsHere }); third != nil {
 		return fmt.Errorf("%w\n%s has taken the service over meanwhile", err, third.name)
 	}
@@ -158,17 +158,17 @@ func (j *Job) endMove() {
 // steer has the promoters bring the service to a node, and waits until it runs there. why is as in servicefile.Move.
 func (j *Job) steer(to *node, why string) error {
 	failedBefore := to.failures()
-	for p := (progress{}); ; time.Sleep(lookPeriod) {
-		for _, n := range slices.Backward(j.holderFirst()) { // The holder lets go when all others know who is next.
+	for p := (progress{}); ; time.Sleep(pollPeriod) {
+		for _, n := range slices.Backward(j.activeFirst()) { // The holder lets go when all others know who is next.
 			if n == to {
-				if err := n.ask(request{Step: stepAttract, Why: why}); err != nil {
+				if err := n.ask(request{Step: stepPrefer, Why: why}); err != nil {
 					return err
 				}
-			} else if err := n.ask(request{Step: stepRepel, Why: why}); err != nil { // The move can do without this node.
+			} else if err := n.ask(request{Step: stepBan, Why: why}); err != nil { // The move can do without this node.
 				j.drop(n, err)
 			}
 		}
-		switch hasSettled, isIdle := p.note(to.isRunning(), j.find((*node).isBusy) != nil); {
+		switch hasSettled, isIdle := p.update(to.isRunning(), j.find((*node).isBusy) != nil); {
 		case hasSettled:
 			return nil
 		case to.failures() > failedBefore:

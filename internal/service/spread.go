@@ -84,8 +84,8 @@ func (j *Job) reachReceivers() (*servicefile.Service, []*node, error) {
 
 // checkPlanned is the agent's check for a resource that is going to have these volumes, and need not be up yet. The options
 // of the resource may change too, so apply checks those itself.
-func (s *state) checkPlanned(ctx context.Context, name string, want *servicefile.Service, volumes []PlannedVolume) error {
-	now, err := promoter.Look(name)
+func (s *nodeState) checkPlanned(ctx context.Context, name string, want *servicefile.Service, volumes []PlannedVolume) error {
+	now, err := promoter.LoadResource(name)
 	if err != nil {
 		now = &control.Resource{Name: name}
 	}

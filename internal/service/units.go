@@ -14,12 +14,12 @@ import (
 
 // This file finds out before a set-up whether all units of a service can be kept to one node.
 
-func (s *state) checkUnits(ctx context.Context, name string, want *servicefile.Service) error {
-	set, err := promoter.Survey(ctx, name, want)
+func (s *nodeState) checkUnits(ctx context.Context, name string, want *servicefile.Service) error {
+	set, err := promoter.FindMembers(ctx, name, want)
 	if err != nil {
 		return err
 	}
-	s.Doubts, s.Unsure = set.Doubts, set.Unsure
+	s.UnitProblems, s.Ambiguous = set.Problems, set.Ambiguous
 	var unnamed []string
 	for _, m := range set.Members {
 		if !m.IsNamed {
@@ -32,8 +32,8 @@ func (s *state) checkUnits(ctx context.Context, name string, want *servicefile.S
 	if len(set.Shared) > 0 {
 		s.plan("These stay on all nodes, because others use them too: %s. Name each with --unit that is to move.", strings.Join(set.Shared, ", "))
 	}
-	if len(set.Unsure) > 0 {
-		s.plan("These stay on all nodes, as --shared says: %s.", strings.Join(set.Unsure, ", "))
+	if len(set.Ambiguous) > 0 {
+		s.plan("These stay on all nodes, as --shared says: %s.", strings.Join(set.Ambiguous, ", "))
 	}
 	if !promoter.IsHere(name) {
 		alive, err := promoter.Alive(ctx, &set)
@@ -48,7 +48,7 @@ func (s *state) checkUnits(ctx context.Context, name string, want *servicefile.S
 }
 
 // checkOrder finds named units whose own files ask for the reverse order. systemd would take that for a cycle.
-func (s *state) checkOrder(ctx context.Context, name string, units []string) error {
+func (s *nodeState) checkOrder(ctx context.Context, name string, units []string) error {
 	var present []string // The order of these comes from our own files.
 	if old, _ := servicefile.Read(name); old != nil {
 		present = old.Units
@@ -64,7 +64,7 @@ func (s *state) checkOrder(ctx context.Context, name string, units []string) err
 			at := slices.Index(present, later)
 			isOurs := at >= 0 && at < slices.Index(present, unit)
 			if slices.Contains(after[i], id) && !isOurs {
-				s.Doubts = append(s.Doubts, fmt.Sprintf("%s starts after %s by its own files. Give '--unit %[2]s' first", unit, later))
+				s.UnitProblems = append(s.UnitProblems, fmt.Sprintf("%s starts after %s by its own files. Give '--unit %[2]s' first", unit, later))
 			}
 		}
 		follows, _ := all["After"].([]string)
@@ -73,14 +73,14 @@ func (s *state) checkOrder(ctx context.Context, name string, units []string) err
 	return nil
 }
 
-// doubts returns why a service that has passed check is not to be set up all the same.
-func (j *Job) doubts() error {
+// unitErrors returns why a service that has passed check is not to be set up all the same.
+func (j *Job) unitErrors() error {
 	var all []error
 	for _, n := range j.nodes {
-		for _, text := range n.Doubts {
+		for _, text := range n.UnitProblems {
 			all = append(all, fmt.Errorf("%s: %s", n.name, text))
 		}
-		for _, unit := range n.Unsure {
+		for _, unit := range n.Ambiguous {
 			if !slices.Contains(j.Shared, unit) {
 				all = append(all, fmt.Errorf("%s: the service wants %s, which is enabled, so it would run on all nodes. "+
 					"If it belongs to the service, give '--unit %[2]s' before the other units. If each node is to have its own, give '--shared %[2]s'", n.name, unit))

@@ -15,17 +15,17 @@ import (
 // checkedDisk reads a lower disk past the daemon, and notes the blocks that do not fit their stored checksums. It still
 // returns them: the side that gives way has no other copy of its own writes.
 type checkedDisk struct {
-	file   *os.File
-	plan   *checksum.Plan // It is nil if the disk has no checksums.
-	page   []byte         // It has the checksums from pageAt on, or is nil.
-	pageAt int64
-	rotten Rotten
+	file    *os.File
+	plan    *checksum.Plan // It is nil if the disk has no checksums.
+	page    []byte         // It has the checksums from pageAt on, or is nil.
+	pageAt  int64
+	corrupt CorruptBlocks
 }
 
-// Rotten has the offsets of blocks that do not fit their checksums, in ascending order.
-type Rotten []int64
+// CorruptBlocks has the offsets of blocks that do not fit their checksums, in ascending order.
+type CorruptBlocks []int64
 
-func (r Rotten) String() string {
+func (r CorruptBlocks) String() string {
 	if len(r) == 1 {
 		return fmt.Sprintf("the block at offset %d does not fit its checksum", r[0])
 	}
@@ -44,8 +44,8 @@ func (r Rotten) String() string {
 func newCheckedDisk(file *os.File) *checkedDisk {
 	d := &checkedDisk{file: file, pageAt: -1}
 	if capacity, err := file.Seek(0, io.SeekEnd); err == nil {
-		if f, err := mdfile.Open(mdfile.Place{Device: file, Placement: md.Internal, Capacity: uint64(capacity)}); err == nil {
-			d.plan = f.StoredSums()
+		if f, err := mdfile.Open(mdfile.Location{Device: file, Placement: md.Internal, Capacity: uint64(capacity)}); err == nil {
+			d.plan = f.StoredChecksums()
 		}
 	}
 	return d
@@ -56,13 +56,13 @@ func (d *checkedDisk) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := d.file.ReadAt(p, offset)
 	for done := 0; d.plan != nil && done+checksum.BlockBytes <= n; done += checksum.BlockBytes {
 		if block, at := p[done:][:checksum.BlockBytes], offset+int64(done); !d.fits(block, at) && d.failsAgain(block, at) {
-			d.rotten = append(d.rotten, at)
+			d.corrupt = append(d.corrupt, at)
 		}
 	}
 	return n, err
 }
 
-func (d *checkedDisk) sumOf(at int64) checksum.Sum {
+func (d *checkedDisk) checksumOf(at int64) checksum.Sum {
 	if pageAt := at - at%checksum.PageBytes; pageAt != d.pageAt {
 		d.pageAt, d.page = pageAt, d.plan.StoredPage(uint64(at), d.read)
 	}
@@ -78,14 +78,14 @@ func (d *checkedDisk) read(block []byte, at uint64) bool {
 }
 
 func (d *checkedDisk) fits(block []byte, at int64) bool {
-	sum := d.sumOf(at)
+	sum := d.checksumOf(at)
 	return sum == checksum.Unknown || sum == checksum.Of(block)
 }
 
 // failsAgain reads a block again, and then its checksum. The daemon may be writing to the disk, but it makes the stored
 // checksum void before it changes a block.
 func (d *checkedDisk) failsAgain(block []byte, at int64) bool {
-	first, again := d.sumOf(at), make([]byte, len(block))
+	first, again := d.checksumOf(at), make([]byte, len(block))
 	if dropCache(d.file) != nil || !d.read(again, uint64(at)) {
 		return true
 	}
@@ -93,13 +93,13 @@ func (d *checkedDisk) failsAgain(block []byte, at int64) bool {
 	if dropCache(d.file) != nil {
 		return true
 	}
-	*d = checkedDisk{file: d.file, plan: newCheckedDisk(d.file).plan, pageAt: -1, rotten: d.rotten}
-	return d.plan != nil && d.sumOf(at) == first && !d.fits(block, at)
+	*d = checkedDisk{file: d.file, plan: newCheckedDisk(d.file).plan, pageAt: -1, corrupt: d.corrupt}
+	return d.plan != nil && d.checksumOf(at) == first && !d.fits(block, at)
 }
 
 // replaced is told of blocks whose content no longer comes from the disk.
 func (d *checkedDisk) replaced(offset int64, length int) {
-	from, _ := slices.BinarySearch(d.rotten, offset)
-	end, _ := slices.BinarySearch(d.rotten, offset+int64(length))
-	d.rotten = slices.Delete(d.rotten, from, end)
+	from, _ := slices.BinarySearch(d.corrupt, offset)
+	end, _ := slices.BinarySearch(d.corrupt, offset+int64(length))
+	d.corrupt = slices.Delete(d.corrupt, from, end)
 }

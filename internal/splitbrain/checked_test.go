@@ -40,7 +40,7 @@ func (g *guardedFile) Issue(x *checksum.IO) {
 func (*guardedFile) Finish(uint64, checksum.Result) {}
 func (*guardedFile) Mismatch(uint64)                {}
 func (*guardedFile) FlushFailed()                   {}
-func (*guardedFile) Unlearnt()                      {}
+func (*guardedFile) NeedsBackfill()                 {}
 func (*guardedFile) Now() int64                     { return 1 }
 func (*guardedFile) Take() []byte                   { return make([]byte, block) }
 func (*guardedFile) Give([]byte)                    {}
@@ -64,9 +64,9 @@ func newGuardedFile(t *testing.T) *guardedFile {
 	g.must(g.file.Truncate(capacity))
 	sb, err := md.New(md.V09, md.DefaultShape(md.Internal, capacity, 2))
 	g.must(err)
-	f, err := mdfile.CreateWithSums(mdfile.Place{Device: g.file, Placement: md.Internal, Capacity: capacity}, sb, 0, true, 1)
+	f, err := mdfile.CreateWithChecksums(mdfile.Location{Device: g.file, Placement: md.Internal, Capacity: capacity}, sb, 0, true, 1)
 	g.must(err)
-	g.guard = checksum.New(*f.StoredSums(), g, g)
+	g.guard = checksum.New(*f.StoredChecksums(), g, g)
 	return g
 }
 
@@ -74,12 +74,12 @@ func (g *guardedFile) write(at uint64, with byte, n int) {
 	g.guard.Start(&checksum.Request{Kind: checksum.Write, Off: at, Bytes: uint32(n), Mem: bytes.Repeat([]byte{with}, n)})
 }
 
-func (g *guardedFile) rot(at int64) {
+func (g *guardedFile) corrupt(at int64) {
 	_, err := g.file.WriteAt([]byte("bad"), at)
 	g.must(err)
 }
 
-func TestImageHasNoRottenBlockOfTheBase(t *testing.T) {
+func TestImageHasNoCorruptBlockOfTheBase(t *testing.T) {
 	disk := newGuardedFile(t)
 	disk.write(0, 1, 16*block)
 	disk.guard.Settle(func() {})
@@ -93,19 +93,19 @@ func TestImageHasNoRottenBlockOfTheBase(t *testing.T) {
 		return saved.BuildImage(t.Context(), disk.file.Name(), filepath.Join(t.TempDir(), "image"), isForced)
 	}
 
-	disk.rot(2*block + 5) // The saved block takes its place.
+	disk.corrupt(2*block + 5) // The saved block takes its place.
 	_, err := build(false)
 	disk.must(err)
-	disk.rot(7 * block)
+	disk.corrupt(7 * block)
 	if _, err := build(false); err == nil || !strings.Contains(err.Error(), "offset 28672 ") {
 		t.Fatalf("an image with a corrupt block: %v", err)
 	}
-	if built, err := build(true); err != nil || !slices.Equal(built.Rotten, Rotten{7 * block}) {
+	if built, err := build(true); err != nil || !slices.Equal(built.CorruptBlocks, CorruptBlocks{7 * block}) {
 		t.Fatalf("with force: %+v, %v", built, err)
 	}
 }
 
-func TestWriteOfTheDaemonIsNoRot(t *testing.T) {
+func TestWriteOfTheDaemonIsNoCorruption(t *testing.T) {
 	disk := newGuardedFile(t)
 	disk.write(0, 1, 2*block)
 	disk.guard.Settle(func() {})
@@ -113,7 +113,7 @@ func TestWriteOfTheDaemonIsNoRot(t *testing.T) {
 	_, err := checked.ReadAt(data, 0) // It has the checksums of both blocks now.
 	disk.must(err)
 	disk.write(block, 2, block)
-	if _, err := checked.ReadAt(data, block); err != nil || len(checked.rotten) > 0 || data[0] != 2 {
-		t.Fatalf("it has read %d, and calls %v corrupt (%v)", data[0], []int64(checked.rotten), err)
+	if _, err := checked.ReadAt(data, block); err != nil || len(checked.corrupt) > 0 || data[0] != 2 {
+		t.Fatalf("it has read %d, and calls %v corrupt (%v)", data[0], []int64(checked.corrupt), err)
 	}
 }

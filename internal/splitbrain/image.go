@@ -22,9 +22,9 @@ func RefuseInexact(why string) error {
 
 // Image says what is known of an image that was built.
 type Image struct {
-	IsExact    bool   // It has the digest that the volume had.
-	IsComplete bool   // The blocks that only the kept node had changed were saved too.
-	Rotten     Rotten // These came from the base.
+	IsExact       bool          // It has the digest that the volume had.
+	IsComplete    bool          // The blocks that only the kept node had changed were saved too.
+	CorruptBlocks CorruptBlocks // These came from the base.
 }
 
 // BuildImage makes the new file path: a copy of base, which has the volume as it is now, with the saved blocks put
@@ -53,8 +53,8 @@ func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bo
 	}
 	checked := newCheckedDisk(volume)
 	built.IsComplete, err = s.fill(ctx, image, checked)
-	if built.Rotten = checked.rotten; err == nil && len(built.Rotten) > 0 && !mayBeMixed {
-		err = refusal.Because("on %s, %v", base, built.Rotten).
+	if built.CorruptBlocks = checked.corrupt; err == nil && len(built.CorruptBlocks) > 0 && !mayBeMixed {
+		err = refusal.Because("on %s, %v", base, built.CorruptBlocks).
 			Then("'urbdadm scrub %s' repairs such blocks from another disk. Repeat the command then. With --force, the image gets them as they are.", s.Resource)
 	}
 	if err == nil && s.Digest != "" {
@@ -75,7 +75,7 @@ func (s *Saved) fill(ctx context.Context, image *os.File, volume *checkedDisk) (
 	if err := image.Truncate(int64(s.Size)); err != nil {
 		return false, err
 	}
-	out := careful{image}
+	out := spaceCheckingWriter{image}
 	buf, zero := make([]byte, maxRecord), make([]byte, maxRecord)
 	for at := uint64(0); at < s.Size; at += maxRecord {
 		chunk := buf[:min(maxRecord, s.Size-at)]
@@ -89,30 +89,30 @@ func (s *Saved) fill(ctx context.Context, image *os.File, volume *checkedDisk) (
 			return false, err
 		}
 	}
-	if err := s.copyPart(ownBlocks, over{out, volume}); err != nil {
+	if err := s.copyPart(ownBlocks, overlayWriter{out, volume}); err != nil {
 		return false, err
 	}
-	if err = s.copyPart(peerBlocks, over{out, volume}); errors.Is(err, errDamaged) {
+	if err = s.copyPart(peerBlocks, overlayWriter{out, volume}); errors.Is(err, errDamaged) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// over lays saved blocks over those of the base.
-type over struct {
+// overlayWriter lays saved blocks over those of the base.
+type overlayWriter struct {
 	image io.WriterAt
 	base  *checkedDisk
 }
 
-func (o over) WriteAt(p []byte, offset int64) (int, error) {
+func (o overlayWriter) WriteAt(p []byte, offset int64) (int, error) {
 	o.base.replaced(offset, len(p))
 	return o.image.WriteAt(p, offset)
 }
 
-// careful writes to a file without filling its file system.
-type careful struct{ file *os.File }
+// spaceCheckingWriter writes to a file without filling its file system.
+type spaceCheckingWriter struct{ file *os.File }
 
-func (c careful) WriteAt(p []byte, offset int64) (int, error) {
+func (c spaceCheckingWriter) WriteAt(p []byte, offset int64) (int, error) {
 	dir := filepath.Dir(c.file.Name())
 	if free, err := freeBytes(dir); err != nil {
 		return 0, err

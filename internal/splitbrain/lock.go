@@ -9,7 +9,7 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/filelock"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -24,17 +24,17 @@ type progress struct {
 	UUIDs []uint64 `json:"UUIDs"` // the current UUIDs of the volumes
 }
 
-type hold struct {
-	lock             *os.File
+type repairLock struct {
+	file             *os.File
 	runDir, resource string
 }
 
 var lockFile = stored.Kind{IsPrivate: true, IsVolatile: true, Next: "Remove it, and repeat the command"}
 
 // lockPath returns the file of the lock. While it exists, the daemon runs urbdadm before each resync.
-func lockPath(runDir, resource string) string { return kept.RepairLock.Path(runDir, resource) }
+func lockPath(runDir, resource string) string { return statefile.RepairLock.Path(runDir, resource) }
 
-func takeHold(runDir, resource string) (*hold, error) {
+func lockRepair(runDir, resource string) (*repairLock, error) {
 	f, err := lockFile.Open(lockPath(runDir, resource), os.O_RDWR|os.O_CREATE, 0o600)
 	if stored.IsRefused(err) {
 		return nil, err
@@ -45,46 +45,48 @@ func takeHold(runDir, resource string) (*hold, error) {
 		f.Close()
 		return nil, fmt.Errorf("another repair of %s is running on this node (%w): wait for it, or end it", resource, err)
 	}
-	return &hold{f, runDir, resource}, nil
+	return &repairLock{f, runDir, resource}, nil
 }
 
-func (h *hold) heldPath(volume int) string { return kept.RepairHold.Path(h.runDir, h.resource, volume) }
+func (h *repairLock) heldPath(volume int) string {
+	return statefile.RepairHold.Path(h.runDir, h.resource, volume)
+}
 
 // earlier returns what an interrupted repair has noted; nothing if there was none.
-func (h *hold) earlier() (p progress) {
-	if text, err := lockFile.ReadAll(h.lock.Name(), io.NewSectionReader(h.lock, 0, math.MaxInt64)); err == nil {
-		_ = lockFile.Decode(h.lock.Name(), text, &p) // Without the note, the repair is checked as a new one.
+func (h *repairLock) earlier() (p progress) {
+	if text, err := lockFile.ReadAll(h.file.Name(), io.NewSectionReader(h.file, 0, math.MaxInt64)); err == nil {
+		_ = lockFile.Decode(h.file.Name(), text, &p) // Without the note, the repair is checked as a new one.
 	}
 	return p
 }
 
-func (h *hold) note(p progress) error {
+func (h *repairLock) note(p progress) error {
 	text, err := lockFile.Encode(p)
 	if err == nil {
-		_, err = h.lock.WriteAt(text, 0)
+		_, err = h.file.WriteAt(text, 0)
 	}
-	return errors.Join(err, h.lock.Truncate(int64(len(text))))
+	return errors.Join(err, h.file.Truncate(int64(len(text))))
 }
 
-// holdBack has the handler refuse the resync of a volume.
-func (h *hold) holdBack(volume int) error {
+// blockResync has the handler refuse the resync of a volume.
+func (h *repairLock) blockResync(volume int) error {
 	return lockFile.WriteBytes(h.heldPath(volume), nil)
 }
 
 // refused reports whether the handler has done so.
-func (h *hold) refused(volume int) bool {
+func (h *repairLock) refused(volume int) bool {
 	text, _ := lockFile.ReadBytes(h.heldPath(volume))
 	return len(text) > 0
 }
 
 // release lets the resync of a volume begin.
-func (h *hold) release(volume int) error {
+func (h *repairLock) release(volume int) error {
 	return atomicfile.RemoveVolatile(h.heldPath(volume))
 }
 
-// Holds reports whether a running repair has yet to save blocks of a volume, and tells the
+// BlocksResync reports whether a running repair has yet to save blocks of a volume, and tells the
 // repair that the resync was about to begin. It is for the handler before-resync-target.
-func Holds(runDir, resource string, volume int) bool {
+func BlocksResync(runDir, resource string, volume int) bool {
 	f, err := lockFile.Open(lockPath(runDir, resource), os.O_RDONLY, 0)
 	if err != nil {
 		return false
@@ -93,7 +95,7 @@ func Holds(runDir, resource string, volume int) bool {
 	if !filelock.IsClaimed(f) {
 		return false
 	}
-	held, err := lockFile.Open(kept.RepairHold.Path(runDir, resource, volume), os.O_WRONLY, 0)
+	held, err := lockFile.Open(statefile.RepairHold.Path(runDir, resource, volume), os.O_WRONLY, 0)
 	if err != nil {
 		return false
 	}

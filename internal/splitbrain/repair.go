@@ -11,9 +11,9 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -43,28 +43,28 @@ type Repair struct {
 	DryRun   bool              // Only check whether the repair can begin.
 	Out      io.Writer
 
-	hold    *hold
-	rescues []*rescue
-	held    []*rescue // Their second part has not been saved yet.
+	lock    *repairLock
+	volumes []*savedVolume
+	held    []*savedVolume // Their second part has not been saved yet.
 }
 
 const (
-	pollEvery = 100 * time.Millisecond
-	peerLimit = 10 * time.Minute // for an operator to run "connect" on the other node
+	pollEvery   = 100 * time.Millisecond
+	peerTimeout = 10 * time.Minute // for an operator to run "connect" on the other node
 
 	// In a cluster, a volume may look as if it needed no resync until the nodes have decided on one.
 	decisionTime = 2 * time.Second
 
 	// After these times without a connection, the other node is taken to be StandAlone. It is
 	// after a split brain; after a refused resync it should come back by itself.
-	firstPatience, laterPatience = 2 * time.Second, 30 * time.Second
+	firstConnectGrace, laterConnectGrace = 2 * time.Second, 30 * time.Second
 )
 
 // Run does the repair, and returns when the resync has ended. The error says how far it got.
 func (r *Repair) Run(ctx context.Context) (err error) {
 	before, err := r.prepare()
-	if r.hold != nil {
-		defer r.hold.lock.Close()
+	if r.lock != nil {
+		defer r.lock.file.Close()
 	}
 	if err != nil {
 		return fmt.Errorf("%w.\nNothing was changed", err)
@@ -81,10 +81,10 @@ func (r *Repair) Run(ctx context.Context) (err error) {
 		err = errors.Join(err, r.Node.Disconnect(r.KeptID))
 		return fmt.Errorf("%w.\nThe repair is not complete, and this node is disconnected. Nothing that it has written is lost. Repeat the command to go on", err)
 	}
-	if err := os.Remove(r.hold.lock.Name()); err != nil {
+	if err := os.Remove(r.lock.file.Name()); err != nil {
 		return err
 	}
-	r.tellOfFiles()
+	r.printSavedFiles()
 	if err := r.awaitResync(ctx); err != nil {
 		return fmt.Errorf("%w.\nThe split brain is resolved, but the resync has not ended. 'urbdadm adjust %s' connects what is not connected, and 'urbdadm status %[2]s' shows how far it is", err, r.Resource)
 	}
@@ -98,10 +98,10 @@ func (r *Repair) prepare() (*control.Resource, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.hold, err = takeHold(r.RunDir, r.Resource); err != nil {
+	if r.lock, err = lockRepair(r.RunDir, r.Resource); err != nil {
 		return nil, err
 	}
-	if err := r.check(now, r.hold.earlier()); err != nil {
+	if err := r.check(now, r.lock.earlier()); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(r.SaveTo, 0o700); err != nil {
@@ -128,11 +128,11 @@ func (r *Repair) saveAndConnect(ctx context.Context, before *control.Resource) e
 	if err := r.saveOwnBlocks(ctx, before); err != nil {
 		return err
 	}
-	for patience := firstPatience; ; patience = laterPatience {
+	for grace := firstConnectGrace; ; grace = laterConnectGrace {
 		if err := r.Node.Connect(r.KeptID, true); err != nil {
 			return err
 		}
-		begun, err := r.awaitOutcome(ctx, patience)
+		begun, err := r.awaitOutcome(ctx, grace)
 		if err != nil || begun {
 			return err
 		}
@@ -147,7 +147,7 @@ func (r *Repair) noteProgress() error {
 	if err != nil {
 		return err
 	}
-	return r.hold.note(progress{r.Kept, currentUUIDs(now)})
+	return r.lock.note(progress{r.Kept, currentUUIDs(now)})
 }
 
 func (r *Repair) saveOwnBlocks(ctx context.Context, before *control.Resource) error {
@@ -155,19 +155,19 @@ func (r *Repair) saveOwnBlocks(ctx context.Context, before *control.Resource) er
 	for _, disk := range r.Disks {
 		if before.Device(uint32(disk.Volume)).Info.DiskState == genl.Inconsistent {
 			fmt.Fprintf(r.Out, "Volume %d is not saved: a resync has overwritten part of it already.\n", disk.Volume)
-			if err := r.hold.release(disk.Volume); err != nil {
+			if err := r.lock.release(disk.Volume); err != nil {
 				return err
 			}
 			continue
 		}
-		s := &rescue{disk: disk, header: Header{Resource: r.Resource, Volume: disk.Volume, Node: r.Self, Kept: r.Kept, Saved: now},
-			path: kept.SplitBrain.In(r.SaveTo, r.Resource, disk.Volume, now.Format(kept.DateLayout))}
-		if err := errors.Join(r.hold.holdBack(disk.Volume), r.saveDetached(ctx, s, ownBlocks)); err != nil {
+		s := &savedVolume{disk: disk, header: Header{Resource: r.Resource, Volume: disk.Volume, Node: r.Self, Kept: r.Kept, Saved: now},
+			path: statefile.SplitBrain.In(r.SaveTo, r.Resource, disk.Volume, now.Format(statefile.DateLayout))}
+		if err := errors.Join(r.lock.blockResync(disk.Volume), r.saveDetached(ctx, s, ownBlocks)); err != nil {
 			return err
 		}
 		r.tellSaved(s)
 		fmt.Fprintf(r.Out, "Saved %s that %s had changed to %s.\n", prose.Size(s.saved.Weight(0)*unit.BlockSize), r.Self, s.path)
-		r.rescues, r.held = append(r.rescues, s), append(r.held, s)
+		r.volumes, r.held = append(r.volumes, s), append(r.held, s)
 	}
 	return nil
 }
@@ -183,30 +183,30 @@ func (r *Repair) savePeerBlocks(ctx context.Context) error {
 		}
 		r.tellSaved(s)
 		fmt.Fprintf(r.Out, "Saved %s more, which only %s had changed.\n", prose.Size(s.saved.Weight(0)*unit.BlockSize), r.Kept)
-		if err := r.hold.release(s.disk.Volume); err != nil {
+		if err := r.lock.release(s.disk.Volume); err != nil {
 			return err
 		}
-		r.held = slices.DeleteFunc(r.held, func(o *rescue) bool { return o == s })
+		r.held = slices.DeleteFunc(r.held, func(o *savedVolume) bool { return o == s })
 	}
 	return nil
 }
 
-func (r *Repair) refused(s *rescue) bool { return r.hold.refused(s.disk.Volume) }
+func (r *Repair) refused(s *savedVolume) bool { return r.lock.refused(s.disk.Volume) }
 
-func (r *Repair) saveDetached(ctx context.Context, s *rescue, which part) error {
+func (r *Repair) saveDetached(ctx context.Context, s *savedVolume, which part) error {
 	if err := r.Node.Detach(s.disk.Volume); err != nil {
 		return err
 	}
 	err := errors.Join(s.save(ctx, which, r.KeptID), r.Node.Attach(s.disk.Volume))
-	if err == nil && len(s.rotten) > 0 {
-		fmt.Fprintf(r.Out, "The disk of %s has damaged some of the saved data, of which no other copy exists: in volume %d, %v.\n", r.Self, s.disk.Volume, s.rotten)
+	if err == nil && len(s.corrupt) > 0 {
+		fmt.Fprintf(r.Out, "The disk of %s has damaged some of the saved data, of which no other copy exists: in volume %d, %v.\n", r.Self, s.disk.Volume, s.corrupt)
 	}
 	return err
 }
 
 // awaitOutcome waits for what becomes of a connect: either the resync has begun, or the
 // handler has refused it and the connection has ended.
-func (r *Repair) awaitOutcome(ctx context.Context, patience time.Duration) (begun bool, err error) {
+func (r *Repair) awaitOutcome(ctx context.Context, grace time.Duration) (begun bool, err error) {
 	start, undecided, asked := time.Now(), time.Now(), false
 	err = r.poll(ctx, func(now *control.Resource, c *control.Connection) (bool, error) {
 		connected := c.Info.State == genl.Connected
@@ -227,9 +227,9 @@ func (r *Repair) awaitOutcome(ctx context.Context, patience time.Duration) (begu
 			}
 			begun = len(r.held) == 0 || time.Since(undecided) > decisionTime
 			return begun, nil
-		case time.Since(start) > peerLimit:
-			return false, fmt.Errorf("%s has not connected within %v. Run 'urbdadm connect %s' there", r.Kept, peerLimit, r.Resource)
-		case time.Since(start) > patience && !asked:
+		case time.Since(start) > peerTimeout:
+			return false, fmt.Errorf("%s has not connected within %v. Run 'urbdadm connect %s' there", r.Kept, peerTimeout, r.Resource)
+		case time.Since(start) > grace && !asked:
 			asked = true
 			if err := r.Node.ConnectKept(ctx); err != nil {
 				fmt.Fprintf(r.Out, "%s has to connect, too, and that could not be done through ssh (%v).\nRun on %[1]s: urbdadm connect %[3]s\nWaiting for %[1]s.\n", r.Kept, err, r.Resource)
@@ -290,11 +290,11 @@ func (r *Repair) poll(ctx context.Context, done func(*control.Resource, *control
 	}
 }
 
-func (r *Repair) tellOfFiles() {
-	for _, s := range r.rescues {
+func (r *Repair) printSavedFiles() {
+	for _, s := range r.volumes {
 		if slices.Contains(r.held, s) {
 			fmt.Fprintf(r.Out, "For volume %d only the changes of %s are saved: it needed no resync, or the daemon runs no handlers.\n", s.disk.Volume, r.Self)
-			_ = r.hold.release(s.disk.Volume) // Without the lock the file holds nothing back.
+			_ = r.lock.release(s.disk.Volume) // Without the lock the file holds nothing back.
 		}
 		fmt.Fprintf(r.Out, "To get files back from the discarded side: urbdadm split-brain-image %s IMAGE\n", s.path)
 	}
@@ -317,7 +317,7 @@ func (r *Repair) connectOthers(before *control.Resource) error {
 	return nil
 }
 
-func (r *Repair) tellSaved(s *rescue) {
+func (r *Repair) tellSaved(s *savedVolume) {
 	if r.OnSaved != nil {
 		r.OnSaved(s.path)
 	}

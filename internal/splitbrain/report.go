@@ -53,8 +53,8 @@ func reportTwoWriters(w io.Writer, r *control.Resource, c *control.Connection, s
 	peer := c.Net.Name
 	own, _ := changed(c)
 	fmt.Fprintf(w, "%s: probably a split brain. %s and %s were both Primary when they met again.\n", r.Name, self, peer)
-	if c.Facts.ApartSince != 0 {
-		fmt.Fprintf(w, "Apart since %s.\n", prose.DateWithZone(c.Facts.ApartSince))
+	if c.Facts.DisconnectedSince != 0 {
+		fmt.Fprintf(w, "Apart since %s.\n", prose.DateWithZone(c.Facts.DisconnectedSince))
 	}
 	fmt.Fprintf(w, "%s wrote %s and is %v.\n", self, prose.Size(own), r.Info.Role)
 	fmt.Fprintf(w, "To see how much %s wrote, run there: urbdadm health %s\n", peer, r.Name)
@@ -66,8 +66,8 @@ func reportSplit(w io.Writer, r *control.Resource, c *control.Connection, self s
 	peer := c.Net.Name
 	own, theirs := changed(c)
 	fmt.Fprintf(w, "%s: split brain. %s and %s have both changed the data while they were apart.\n", r.Name, self, peer)
-	if c.Facts.ApartSince != 0 {
-		fmt.Fprintf(w, "Apart since %s.\n", prose.DateWithZone(c.Facts.ApartSince))
+	if c.Facts.DisconnectedSince != 0 {
+		fmt.Fprintf(w, "Apart since %s.\n", prose.DateWithZone(c.Facts.DisconnectedSince))
 	} else {
 		fmt.Fprintf(w, "Apart since before this node's daemon was started. The split brain was found at %s.\n", prose.DateWithZone(c.Facts.SplitBrainSince))
 	}

@@ -24,18 +24,18 @@ type Disk struct {
 	Placement  md.Placement
 }
 
-// rescue is the file with the blocks of one volume, while a repair writes it.
-type rescue struct {
-	disk   Disk
-	path   string
-	header Header
-	saved  *bitmap.Bitmap // the blocks that the file has; nil before the first part
-	rotten Rotten         // of the part that was saved last
+// savedVolume is the file with the blocks of one volume, while a repair writes it.
+type savedVolume struct {
+	disk    Disk
+	path    string
+	header  Header
+	saved   *bitmap.Bitmap // the blocks that the file has; nil before the first part
+	corrupt CorruptBlocks  // of the part that was saved last
 }
 
 // save appends the blocks that are out of sync with a peer and that the file lacks, and makes
 // them stable. The disk has to be detached.
-func (r *rescue) save(ctx context.Context, which part, peer int) error {
+func (r *savedVolume) save(ctx context.Context, which part, peer int) error {
 	data, err := openLower(r.disk.Data)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (r *rescue) save(ctx context.Context, which part, peer int) error {
 	if err := r.appendPart(ctx, which, checked, blocks); err != nil {
 		return fmt.Errorf("saving blocks to %s: %w", r.path, err)
 	}
-	r.saved, r.rotten = blocks, checked.rotten
+	r.saved, r.corrupt = blocks, checked.corrupt
 	return nil
 }
 
@@ -91,7 +91,7 @@ func outOfSync(dev *os.File, placement md.Placement, peer int) (*bitmap.Bitmap, 
 	if err != nil {
 		return nil, 0, err
 	}
-	f, err := mdfile.Open(mdfile.Place{Device: dev, Placement: placement, Capacity: uint64(capacity)})
+	f, err := mdfile.Open(mdfile.Location{Device: dev, Placement: placement, Capacity: uint64(capacity)})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -133,7 +133,7 @@ func runs(b *bitmap.Bitmap, slot int) func(yield func(first, end unit.Bit) bool)
 	}
 }
 
-func (r *rescue) appendPart(ctx context.Context, which part, data io.ReaderAt, blocks *bitmap.Bitmap) (err error) {
+func (r *savedVolume) appendPart(ctx context.Context, which part, data io.ReaderAt, blocks *bitmap.Bitmap) (err error) {
 	flags := os.O_WRONLY | os.O_APPEND
 	if which == ownBlocks {
 		flags |= os.O_CREATE | os.O_EXCL

@@ -59,23 +59,23 @@ func TestBuildImage_DamagedFile(t *testing.T) {
 // A repair that was killed must not keep resyncs from beginning.
 func TestHolds(t *testing.T) {
 	dir := t.TempDir()
-	h, err := takeHold(dir, "r0")
+	h, err := lockRepair(dir, "r0")
 	if err == nil {
-		err = h.holdBack(1)
+		err = h.blockResync(1)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := takeHold(dir, "r0"); err == nil {
+	if _, err := lockRepair(dir, "r0"); err == nil {
 		t.Error("a second repair could begin")
 	}
-	if Holds(dir, "r0", 0) || Holds(dir, "r1", 1) || h.refused(1) {
+	if BlocksResync(dir, "r0", 0) || BlocksResync(dir, "r1", 1) || h.refused(1) {
 		t.Error("another volume is held")
 	}
-	if !Holds(dir, "r0", 1) || !h.refused(1) {
+	if !BlocksResync(dir, "r0", 1) || !h.refused(1) {
 		t.Error("the volume is not held, or the repair does not hear of the refusal")
 	}
-	if h.lock.Close(); Holds(dir, "r0", 1) {
+	if h.file.Close(); BlocksResync(dir, "r0", 1) {
 		t.Error("the volume is held after the end of the repair")
 	}
 }

@@ -45,7 +45,7 @@ func Task(heading string, options []Option) []Option {
 
 // CheckedResources is the Usage of a verb that checks some resources, or all. urbdadm refuses arguments that such a
 // verb would ignore, with ExitNotKnown.
-const JudgedResources = "[RESOURCE...]"
+const CheckedResources = "[RESOURCE...]"
 
 // The exit codes that verbs share.
 const (

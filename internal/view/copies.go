@@ -21,6 +21,6 @@ func Accept(resource string, volume int, offset int64) ([]Copy, error) {
 }
 
 func askForCopies(request protocol.Request) ([]Copy, error) {
-	answer, err := ask(request, protocol.MendPatience+answerPatience)
+	answer, err := ask(request, protocol.RepairTimeout+answerTimeout)
 	return answer.Copies, err
 }

@@ -22,7 +22,7 @@ type frozen struct {
 	readsOnce bool
 	givesWay  bool
 	isThawed  bool
-	courtesy  courtesy
+	throttle  throttle
 	received  chan struct{} // It is closed when receive has ended.
 
 	failOnce sync.Once
@@ -31,7 +31,7 @@ type frozen struct {
 
 	sendMu  sync.Mutex // It keeps the frames in the order of waiting.
 	waitMu  sync.Mutex
-	waiting []chan protocol.Sums // There is one for each Sync or Check without an answer.
+	waiting []chan protocol.Checksums // There is one for each Sync or Check without an answer.
 }
 
 func (f *frozen) Info() Info { return f.info }
@@ -107,14 +107,14 @@ func (f *frozen) take(in *bufio.Reader, buf []byte) error {
 		}
 	}
 	switch v := f.volumes[frame.Volume]; frame.Kind {
-	case protocol.OldSums:
-		return v.rot.note(frame.Offset, data)
+	case protocol.OldChecksums:
+		return v.corrupt.note(frame.Offset, data)
 	case protocol.Old:
 		return v.scratch.keep(frame.Offset, data)
 	case protocol.OldZeroes:
 		v.scratch.keepZeroes(frame.Offset, int64(frame.Length))
 	case protocol.Synced:
-		f.courtesy.noteBusy(time.Duration(frame.Offset))
+		f.throttle.noteBusy(time.Duration(frame.Offset))
 		f.waitMu.Lock()
 		defer f.waitMu.Unlock()
 		f.waiting[0] <- bytes.Clone(data)
@@ -127,7 +127,7 @@ func (f *frozen) take(in *bufio.Reader, buf []byte) error {
 
 // sync returns when the scratch file has every block that was overwritten before the call. It also returns the checksums
 // of those blocks of a range that have not been written since the instant. The range begins at a block.
-func (v *volume) sync(offset, length int64) (protocol.Sums, error) {
+func (v *volume) sync(offset, length int64) (protocol.Checksums, error) {
 	all, err := v.syncAll([]Range{{offset, length}})
 	if err != nil {
 		return nil, err
@@ -136,16 +136,16 @@ func (v *volume) sync(offset, length int64) (protocol.Sums, error) {
 }
 
 // syncAll is sync for some ranges, in one round trip.
-func (v *volume) syncAll(ranges []Range) ([]protocol.Sums, error) {
+func (v *volume) syncAll(ranges []Range) ([]protocol.Checksums, error) {
 	asked := ranges
-	if !v.hasSums { // One answer holds for all.
+	if !v.hasChecksums { // One answer holds for all.
 		asked = ranges[:1]
 	}
-	f, answered := v.view, make(chan protocol.Sums, len(asked))
+	f, answered := v.view, make(chan protocol.Checksums, len(asked))
 	var questions bytes.Buffer
 	for _, r := range asked {
 		question := protocol.Frame{Kind: protocol.Sync}
-		if length := r.Length - r.Length%blockSize; v.hasSums && length > 0 {
+		if length := r.Length - r.Length%blockSize; v.hasChecksums && length > 0 {
 			question = protocol.Frame{Kind: protocol.Check, Volume: v.index, Offset: r.Offset, Length: uint32(length)}
 		}
 		_ = question.Write(&questions) // A buffer takes everything.
@@ -158,13 +158,13 @@ func (v *volume) syncAll(ranges []Range) ([]protocol.Sums, error) {
 	f.waitMu.Unlock()
 	_, _ = questions.WriteTo(f.conn) // If the connection has ended, receive finds out why.
 	f.sendMu.Unlock()
-	sums := make([]protocol.Sums, len(ranges))
+	checksums := make([]protocol.Checksums, len(ranges))
 	for i := range asked {
 		select {
-		case sums[i] = <-answered:
+		case checksums[i] = <-answered:
 		case <-f.broken:
 			return nil, f.err
 		}
 	}
-	return sums, nil
+	return checksums, nil
 }

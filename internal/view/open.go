@@ -22,8 +22,8 @@ import (
 // DefaultScratch is the folder of the scratch file if the options name none.
 const DefaultScratch = "/var/tmp"
 
-// answerPatience is how long the daemon may take for an answer.
-const answerPatience = 90 * time.Second
+// answerTimeout is how long the daemon may take for an answer.
+const answerTimeout = 90 * time.Second
 
 // Open asks the daemon of this machine for a view. URBD_RUN_DIR names its run directory, if that is not /run/urbd.
 func Open(o Options) (Source, error) {
@@ -48,8 +48,8 @@ func open(o Options) (*frozen, error) {
 	if err != nil {
 		return nil, errors.Join(err, conn.Close(), f.closeFiles())
 	}
-	f.courtesy.keepsUp, f.courtesy.isUrgent, f.courtesy.cpuTime = o.KeepsUp, o.IsUrgent, cpuTime
-	f.courtesy.begin()
+	f.throttle.keepsUp, f.throttle.isUrgent, f.throttle.cpuTime = o.KeepsUp, o.IsUrgent, cpuTime
+	f.throttle.begin()
 	go f.receive(in)
 	return f, nil
 }
@@ -70,19 +70,19 @@ func dial() (*net.UnixConn, error) {
 }
 
 // reportUnreadable tells the daemon of a range that its disk has failed to read, and waits until that is repaired.
-func tell(resource string, at protocol.Place, patience time.Duration) error {
-	_, err := ask(protocol.Request{Resource: resource, Unreadable: &at}, patience)
+func reportUnreadable(resource string, at protocol.Range, timeout time.Duration) error {
+	_, err := ask(protocol.Request{Resource: resource, Unreadable: &at}, timeout)
 	return err
 }
 
 // ask sends a request that opens no view. It returns a refusal as an error.
-func ask(request protocol.Request, patience time.Duration) (answer protocol.Answer, _ error) {
+func ask(request protocol.Request, timeout time.Duration) (answer protocol.Answer, _ error) {
 	conn, err := dial()
 	if err != nil {
 		return answer, err
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(patience)) // It fails only on a closed connection.
+	_ = conn.SetDeadline(time.Now().Add(timeout)) // It fails only on a closed connection.
 	if err := protocol.SendRequest(conn, request); err != nil {
 		return answer, err
 	}
@@ -98,7 +98,7 @@ func ask(request protocol.Request, patience time.Duration) (answer protocol.Answ
 
 // greet sends the request, and takes all of the answer.
 func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
-	_ = f.conn.SetDeadline(time.Now().Add(answerPatience)) // It fails only on a closed connection.
+	_ = f.conn.SetDeadline(time.Now().Add(answerTimeout)) // It fails only on a closed connection.
 	err := protocol.SendRequest(f.conn, protocol.Request{Resource: o.Resource, Follower: o.Follower, Since: o.Since,
 		Once: o.Once, Force: o.Force})
 	if err == nil {
@@ -117,13 +117,13 @@ func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
 	case len(answer.Volumes) != len(f.volumes):
 		return nil, fmt.Errorf("the daemon has sent %d disks for %d volumes", len(f.volumes), len(answer.Volumes))
 	}
-	f.info = Info{Time: answer.Time, Mark: answer.Mark, HasQuorum: answer.HasQuorum, Doubted: map[int][]Range{}}
-	for _, p := range answer.Doubted {
-		f.info.Doubted[p.Volume] = append(f.info.Doubted[p.Volume], Range{p.Offset, p.Length})
+	f.info = Info{Time: answer.Time, Mark: answer.Mark, HasQuorum: answer.HasQuorum, Disputed: map[int][]Range{}}
+	for _, p := range answer.Disputed {
+		f.info.Disputed[p.Volume] = append(f.info.Disputed[p.Volume], Range{p.Offset, p.Length})
 	}
 	for i, said := range answer.Volumes {
 		v := f.volumes[i]
-		v.number, v.size, v.lineage, v.hasSums = said.Number, said.Size, lineageOf(said), said.HasSums
+		v.number, v.size, v.generations, v.hasChecksums = said.Number, said.Size, generationsOf(said), said.HasChecksums
 		v.scratch = &scratch{room: room, kept: grains.New(said.Size)}
 		if said.HasChanges {
 			if v.changes, err = grains.Read(in, said.Size); err != nil {

@@ -121,8 +121,8 @@ func (s *scratch) close() (err error) {
 // The file system of the scratch files may also have votes and logs, so a view leaves a twentieth of it free, up to
 // mostSpared. It checks the free space after each checkSpaceEvery bytes.
 const (
-	mostSpared = 1 << 30
-	lookEvery  = 1 << 20
+	mostSpared      = 1 << 30
+	checkSpaceEvery = 1 << 20
 )
 
 // room is the space that the scratch files of a view may take.
@@ -173,7 +173,7 @@ func (r *room) take(bytes int64) error {
 	}
 	left := int64(fs.Bavail)*int64(fs.Bsize) - min(int64(fs.Blocks)*int64(fs.Bsize)/20, mostSpared) - bytes
 	if fs.Blocks == 0 { // The file system states no size.
-		left = lookEvery
+		left = checkSpaceEvery
 	}
 	if left < 0 {
 		return errors.New("that file system is nearly full. Name a folder with more space")
@@ -183,7 +183,7 @@ func (r *room) take(bytes int64) error {
 			return fmt.Errorf("it has reached its limit of %d bytes. Allow it more", r.limit)
 		}
 	}
-	r.granted = min(left, lookEvery)
+	r.granted = min(left, checkSpaceEvery)
 	return nil
 }
 

@@ -27,7 +27,7 @@ func (f *frozen) Thaw() {
 	const beyondAll = 1 << 62 // The daemon rounds down to a grain, so the volume's size would not do.
 	f.sendMu.Lock()
 	defer f.sendMu.Unlock()
-	f.isThawed, f.courtesy.keepsUp = true, false
+	f.isThawed, f.throttle.keepsUp = true, false
 	for _, v := range f.volumes {
 		_ = protocol.Frame{Kind: protocol.Release, Volume: v.index, Offset: beyondAll}.Write(f.conn) // receive notices a failure.
 	}
@@ -42,7 +42,7 @@ func (f *frozen) Gather(number int, p []byte, ranges []Range) error {
 	v := f.volumes[slices.IndexFunc(f.volumes, func(v *volume) bool { return v.number == number })]
 	for len(ranges) > 0 {
 		var err error
-		gap := f.courtesy.cheapGap()
+		gap := f.throttle.cheapGap()
 		count := scattered(ranges, gap)
 		if count > 1 && isAligned(p[:blockSize]) {
 			count, err = v.gatherRow(p, ranges[:count])
@@ -105,14 +105,14 @@ func scattered(ranges []Range, gap int64) int {
 // gatherRow reads as many of some scattered ranges as fit into a time slice, and returns their number. They share the
 // second step of a read, because a round trip to the daemon takes longer than a read of a fast disk.
 func (v *volume) gatherRow(p []byte, ranges []Range) (count int, _ error) {
-	err := v.inItsTurn(ranges[0].Offset, func() (_ int, err error) {
+	err := v.throttled(ranges[0].Offset, func() (_ int, err error) {
 		count, err = v.readRow(p, ranges)
 		return count, err
 	})
 	if err != nil {
 		return 0, err
 	}
-	sums, err := v.syncAll(ranges[:count])
+	checksums, err := v.syncAll(ranges[:count])
 	if err != nil {
 		return 0, err
 	}
@@ -120,7 +120,7 @@ func (v *volume) gatherRow(p []byte, ranges []Range) (count int, _ error) {
 		if err := v.scratch.overlay(p[:r.Length], r.Offset); err != nil {
 			return 0, v.view.fail(err)
 		}
-		if err := v.check(p[:r.Length], r.Offset, sums[i], r); err != nil {
+		if err := v.check(p[:r.Length], r.Offset, checksums[i], r); err != nil {
 			return 0, err
 		}
 		p = p[r.Length:]

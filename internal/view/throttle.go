@@ -11,7 +11,7 @@ import (
 
 const (
 	// A throttled reader works for one timeSlice, and then pauses.
-	turn = 10 * time.Millisecond
+	timeSlice = 10 * time.Millisecond
 	// At full load, the pause is cpuPause times the reader's CPU time. Full load means that the resource keeps its disk
 	// busy for the fraction cpuLoad of the time, because a writer on a fast disk reaches no more than that.
 	cpuPause, cpuLoad = 15, 0.25
@@ -32,7 +32,7 @@ const (
 // throttle makes a reader yield to the resource. While the resource uses its disks, there is one read at a time, so
 // that an application waits behind no more than one. The reader also pauses in proportion to how busy the disks are.
 // Time that it spends waiting for a slow link is not charged.
-type courtesy struct {
+type throttle struct {
 	keepsUp  bool
 	isUrgent bool
 	cpuTime  func() time.Duration // It returns what the process has used so far.
@@ -57,12 +57,12 @@ type waitingRead struct {
 	admit  chan struct{}
 }
 
-func (c *courtesy) begin() {
+func (c *throttle) begin() {
 	c.began, c.cpu = time.Now(), c.cpuTime()
 	c.usedUntil, c.pausing = c.began.Add(unknownFor), make(chan struct{}, 1)
 }
 
-func (c *courtesy) noteBusy(sum time.Duration) {
+func (c *throttle) noteBusy(sum time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if sum != c.busy {
@@ -72,7 +72,7 @@ func (c *courtesy) noteBusy(sum time.Duration) {
 
 // read calls do, which reads the disk from an offset on, when the throttle allows it. do makes one request at a time,
 // and starts none after a time slice. read does not pause if stop is closed.
-func (c *courtesy) read(offset int64, stop <-chan struct{}, do func() (requests int, _ error)) error {
+func (c *throttle) read(offset int64, stop <-chan struct{}, do func() (requests int, _ error)) error {
 	isAlone := c.enter(offset)
 	c.giveWay(stop)
 	began := time.Now()
@@ -83,7 +83,7 @@ func (c *courtesy) read(offset int64, stop <-chan struct{}, do func() (requests 
 
 // enter waits for the reads before this one, if the disks are in use. The lowest offset goes first, so that a disk seeks
 // little, and the view can be released early.
-func (c *courtesy) enter(offset int64) (isAlone bool) {
+func (c *throttle) enter(offset int64) (isAlone bool) {
 	admit := make(chan struct{})
 	c.mu.Lock()
 	switch isAlone = time.Now().Before(c.usedUntil); {
@@ -99,7 +99,7 @@ func (c *courtesy) enter(offset int64) (isAlone bool) {
 	return isAlone
 }
 
-func (c *courtesy) leave(took time.Duration, requests int, wasAlone bool) {
+func (c *throttle) leave(took time.Duration, requests int, wasAlone bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.reading += took; !wasAlone {
@@ -113,7 +113,7 @@ func (c *courtesy) leave(took time.Duration, requests int, wasAlone bool) {
 }
 
 // cheapGap returns how many unwanted bytes cost less than another request.
-func (c *courtesy) cheapGap() int64 {
+func (c *throttle) cheapGap() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.usualRead < slowRead {
@@ -122,10 +122,10 @@ func (c *courtesy) cheapGap() int64 {
 	return int64(c.usualRead.Seconds() * bytesPerSecond)
 }
 
-func (c *courtesy) giveWay(stop <-chan struct{}) {
+func (c *throttle) giveWay(stop <-chan struct{}) {
 	c.pausing <- struct{}{}
 	defer func() { <-c.pausing }()
-	if pause := c.endTurn(time.Now()); pause > 0 {
+	if pause := c.endSlice(time.Now()); pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-stop:
@@ -134,9 +134,9 @@ func (c *courtesy) giveWay(stop <-chan struct{}) {
 }
 
 // endSlice ends the time slice if it is used up, and returns the pause that is due.
-func (c *courtesy) endTurn(now time.Time) (pause time.Duration) {
+func (c *throttle) endSlice(now time.Time) (pause time.Duration) {
 	worked := now.Sub(c.began) - c.paused
-	if worked < turn {
+	if worked < timeSlice {
 		return 0
 	}
 	c.mu.Lock()

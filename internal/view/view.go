@@ -40,8 +40,8 @@ type Info struct {
 	Mark      string // It names this view in the Options.Since of a later one. It is empty without a follower.
 	HasQuorum bool   // It is also true for a resource that does not use quorum.
 
-	// Doubted has, for each volume's number, the ranges in which the disks differ and none is known to be right.
-	Doubted map[int][]Range
+	// Disputed has, for each volume's number, the ranges in which the disks differ and none is known to be right.
+	Disputed map[int][]Range
 }
 
 // A View has all volumes of a resource as they were at one instant. Its methods, and those of its volumes, may be called
@@ -69,7 +69,7 @@ func (r Range) End() int64 { return r.Offset + r.Length }
 type Volume interface {
 	Number() int
 	Size() int64 // It is in bytes, and a multiple of 512.
-	Lineage() Lineage
+	Generations() Generations
 
 	// ReadAt takes any offset and length. It is fastest with multiples of 4 KiB, about 1 MiB at a time, into a Buffer.
 	io.ReaderAt

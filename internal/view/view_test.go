@@ -52,9 +52,9 @@ func TestPauseFollowsTheLoad(t *testing.T) {
 		{"a reader that waits for its link", false, 20, 1, 1, cpuPause},
 	} {
 		const ms = time.Millisecond
-		pace := courtesy{keepsUp: c.keepsUp, began: time.Unix(1, 0), busy: c.busy * ms, reading: c.reading * ms}
+		pace := throttle{keepsUp: c.keepsUp, began: time.Unix(1, 0), busy: c.busy * ms, reading: c.reading * ms}
 		pace.cpuTime = func() time.Duration { return c.cpu * ms }
-		if got := pace.endTurn(pace.began.Add(20 * ms)); got != c.want*ms {
+		if got := pace.endSlice(pace.began.Add(20 * ms)); got != c.want*ms {
 			t.Errorf("%s: a pause of %v, want %v", c.what, got, c.want*ms)
 		}
 	}
@@ -65,7 +65,7 @@ func besideWrites(t *testing.T, keepsUp bool, think time.Duration) (reads, write
 	synctest.Test(t, func(t *testing.T) {
 		var read, busy atomic.Int64
 		var all sync.WaitGroup
-		c, disk, end := &courtesy{keepsUp: keepsUp, cpuTime: func() time.Duration { return 0 }}, make(chan struct{}, 1), time.Now().Add(time.Minute)
+		c, disk, end := &throttle{keepsUp: keepsUp, cpuTime: func() time.Duration { return 0 }}, make(chan struct{}, 1), time.Now().Add(time.Minute)
 		request := func() error {
 			disk <- struct{}{}
 			time.Sleep(20 * time.Millisecond)
@@ -109,8 +109,8 @@ func TestReadersShareASlowDisk(t *testing.T) {
 func TestUrgentReaderHasHalfOfTheTime(t *testing.T) {
 	const worked = 20 * time.Millisecond
 	for keepsUp, want := range map[bool]time.Duration{true: worked, false: cpuPause * worked} {
-		pace := courtesy{keepsUp: keepsUp, isUrgent: true, began: time.Unix(1, 0), busy: time.Second, cpuTime: func() time.Duration { return worked }}
-		if got := pace.endTurn(pace.began.Add(worked)); got != want {
+		pace := throttle{keepsUp: keepsUp, isUrgent: true, began: time.Unix(1, 0), busy: time.Second, cpuTime: func() time.Duration { return worked }}
+		if got := pace.endSlice(pace.began.Add(worked)); got != want {
 			t.Errorf("a reader with keepsUp=%v pauses for %v, want %v", keepsUp, got, want)
 		}
 	}
@@ -135,21 +135,21 @@ func TestRangesWithoutNeighboursShareARow(t *testing.T) {
 	}
 }
 
-func TestKinship(t *testing.T) {
-	stored := Lineage{Current: 30, Ancestors: []uint64{20, 10}, Disk: 1}
+func TestRelation(t *testing.T) {
+	stored := Generations{Current: 30, Ancestors: []uint64{20, 10}, Disk: 1}
 	for _, c := range []struct {
-		Lineage
-		want Kinship
+		Generations
+		want Relation
 	}{
-		{Lineage{Current: 30}, Follows},
-		{Lineage{Current: 40, Ancestors: []uint64{30}}, Follows},
-		{Lineage{Current: 90, Ancestors: []uint64{80}, Disk: 1}, Follows},
-		{Lineage{Current: 20, Ancestors: []uint64{10}, Disk: 1}, Precedes},
-		{Lineage{Current: 50, Ancestors: []uint64{20}, Disk: 2}, Diverges},
-		{Lineage{Current: 90, Ancestors: []uint64{80}, Disk: 2}, Unrelated},
+		{Generations{Current: 30}, Follows},
+		{Generations{Current: 40, Ancestors: []uint64{30}}, Follows},
+		{Generations{Current: 90, Ancestors: []uint64{80}, Disk: 1}, Follows},
+		{Generations{Current: 20, Ancestors: []uint64{10}, Disk: 1}, Precedes},
+		{Generations{Current: 50, Ancestors: []uint64{20}, Disk: 2}, Diverges},
+		{Generations{Current: 90, Ancestors: []uint64{80}, Disk: 2}, Unrelated},
 	} {
 		if got := c.To(stored); got != c.want {
-			t.Errorf("%v: %v, want %v", c.Lineage, got, c.want)
+			t.Errorf("%v: %v, want %v", c.Generations, got, c.want)
 		}
 	}
 }

@@ -16,22 +16,22 @@ import (
 
 // volume is a Volume of a frozen view.
 type volume struct {
-	view     *frozen
-	index    uint16
-	number   int
-	size     int64
-	lineage  Lineage
-	disk     *os.File
-	scratch  *scratch
-	changes  *grains.Set // It is nil if the changes are not known.
-	released atomic.Int64
-	hasSums  bool
-	rot      keptRot
+	view         *frozen
+	index        uint16
+	number       int
+	size         int64
+	generations  Generations
+	disk         *os.File
+	scratch      *scratch
+	changes      *grains.Set // It is nil if the changes are not known.
+	released     atomic.Int64
+	hasChecksums bool
+	corrupt      corruptBlocks
 }
 
-func (v *volume) Number() int      { return v.number }
-func (v *volume) Size() int64      { return v.size }
-func (v *volume) Lineage() Lineage { return v.lineage }
+func (v *volume) Number() int              { return v.number }
+func (v *volume) Size() int64              { return v.size }
+func (v *volume) Generations() Generations { return v.generations }
 
 func (v *volume) ReadAt(p []byte, offset int64) (int, error) {
 	if offset < 0 || offset >= v.size {
@@ -55,13 +55,13 @@ func (v *volume) readBlocks(p []byte, offset int64) error {
 	wanted := Range{offset, int64(len(p))}
 	first, end := offset-offset%blockSize, min(blockEnd(wanted.End()), v.size)
 	switch {
-	case v.hasSums && wanted.Length > protocol.MaxChecked/2:
+	case v.hasChecksums && wanted.Length > protocol.MaxChecked/2:
 		half := len(p) / 2 &^ (blockSize - 1)
 		if err := v.readBlocks(p[:half], offset); err != nil {
 			return err
 		}
 		return v.readBlocks(p[half:], offset+int64(half))
-	case !v.hasSums || first == offset && end == wanted.End():
+	case !v.hasChecksums || first == offset && end == wanted.End():
 		return v.read(p, offset, []Range{wanted})
 	}
 	whole := Buffer(int(end - first))
@@ -74,19 +74,19 @@ func (v *volume) readBlocks(p []byte, offset int64) error {
 
 // read fills p from offset on. Afterwards it has the data of the instant in the ranges that are wanted.
 func (v *volume) read(p []byte, offset int64, wanted []Range) error {
-	sums, err := v.readUnchecked(p, offset)
+	checksums, err := v.readUnchecked(p, offset)
 	for _, r := range wanted {
 		if err == nil {
-			err = v.check(p, offset, sums, r)
+			err = v.check(p, offset, checksums, r)
 		}
 	}
 	return err
 }
 
 // check sees to it that a range which has been read has the data of the instant. p and sums begin at offset.
-func (v *volume) check(p []byte, offset int64, sums protocol.Sums, r Range) error {
-	if v.hasSums {
-		if err := v.replaceRotten(p, offset, sums, r); err != nil {
+func (v *volume) check(p []byte, offset int64, checksums protocol.Checksums, r Range) error {
+	if v.hasChecksums {
+		if err := v.replaceCorrupt(p, offset, checksums, r); err != nil {
 			return err
 		}
 	}
@@ -94,19 +94,19 @@ func (v *volume) check(p []byte, offset int64, sums protocol.Sums, r Range) erro
 }
 
 // throttled calls read under the throttle, if the view has one.
-func (v *volume) inItsTurn(offset int64, read func() (requests int, _ error)) error {
+func (v *volume) throttled(offset int64, read func() (requests int, _ error)) error {
 	if v.view.givesWay {
-		return v.view.courtesy.read(offset, v.view.broken, read)
+		return v.view.throttle.read(offset, v.view.broken, read)
 	}
 	_, err := read()
 	return err
 }
 
 // readUnchecked makes the three steps of a read, and returns the checksums that the second has brought.
-func (v *volume) readUnchecked(p []byte, offset int64) (sums protocol.Sums, err error) {
-	err = v.inItsTurn(offset, func() (int, error) { return 1, v.readDisk(p, offset) })
+func (v *volume) readUnchecked(p []byte, offset int64) (checksums protocol.Checksums, err error) {
+	err = v.throttled(offset, func() (int, error) { return 1, v.readDisk(p, offset) })
 	if err == nil {
-		sums, err = v.sync(offset, int64(len(p)))
+		checksums, err = v.sync(offset, int64(len(p)))
 	}
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (v *volume) readUnchecked(p []byte, offset int64) (sums protocol.Sums, err 
 	if err := v.scratch.overlay(p, offset); err != nil {
 		return nil, v.view.fail(err)
 	}
-	return sums, nil
+	return checksums, nil
 }
 
 // checkKept returns an error for a range whose old blocks the caller has declared unneeded. It runs after the read,
@@ -150,14 +150,14 @@ func (v *volume) Extent(offset, limit int64) (length int64, isHole bool, err err
 		return end - offset, false, v.view.Err()
 	}
 	first := offset - offset%blockSize
-	if end = min(end, data); v.hasSums {
+	if end = min(end, data); v.hasChecksums {
 		end = min(end, first+protocol.MaxChecked)
 	}
-	sums, err := v.sync(first, min(blockEnd(end), v.size)-first)
+	checksums, err := v.sync(first, min(blockEnd(end), v.size)-first)
 	if err != nil {
 		return 0, false, err
 	}
-	hasData, count := runOfData(sums)
+	hasData, count := runOfData(checksums)
 	if count > 0 {
 		end = min(end, first+count*blockSize)
 	}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/notify/sender"
 	"github.com/urbd/urbd/internal/unixsock"
 	"github.com/urbd/urbd/internal/witness/link"
 )
@@ -18,7 +18,7 @@ type adminRequest struct {
 
 type adminReply struct {
 	Connected map[string]int    `json:"Connected"` // How many servers have a link, by resourceKey.
-	Test      teller.TestResult `json:"Test"`
+	Test      sender.TestResult `json:"Test"`
 }
 
 func resourceKey(site, resource link.Number) string { return site.String() + "/" + resource.String() }
@@ -44,13 +44,13 @@ func (w *Witness) serveAdmin() (stop func()) {
 
 func (w *Witness) answerAdmin(q adminRequest) adminReply {
 	if q.SendTest {
-		w.readAudience() // The settings may have been written a moment ago.
-		return adminReply{Test: teller.SendTest(w.life, machineName(), w.audience.Load().settings)}
+		w.readNotifyConfig() // The settings may have been written a moment ago.
+		return adminReply{Test: sender.SendTest(w.ctx, machineName(), w.notifyConfig.Load().settings)}
 	}
 	connected := map[string]int{}
 	for _, s := range w.allSites() {
 		for _, r := range s.allResources() {
-			connected[resourceKey(s.number, r.number)] = len(r.outlook.Load().linked)
+			connected[resourceKey(s.number, r.number)] = len(r.linkSummary.Load().linked)
 		}
 	}
 	return adminReply{Connected: connected}

@@ -7,30 +7,30 @@ import (
 	"sync"
 )
 
-// A lobby holds the connections of callers that have no link yet. It is all that strangers can occupy. When it is full,
+// A admissionQueue holds the connections of callers that have no link yet. It is all that strangers can occupy. When it is full,
 // a newcomer takes the place of the oldest caller of the largest party. So those who crowd it push out only each other.
-type lobby struct {
-	seats int
+type admissionQueue struct {
+	limit int
 
 	mu      sync.Mutex
 	callers []*caller // The oldest comes first.
-	parties map[partyKey]*party
+	groups  map[groupKey]*callerGroup
 }
 
-// A party is the callers from one network, either those that have named a site of ours or those that have not.
-type party struct {
-	key  partyKey
+// A callerGroup is the callers from one network, either those that have named a site of ours or those that have not.
+type callerGroup struct {
+	key  groupKey
 	size int
 }
 
-type partyKey struct {
+type groupKey struct {
 	network   netip.Prefix
 	namesSite bool
 }
 
 type caller struct {
 	conn  net.Conn
-	party *party // It is nil when the caller has left.
+	group *callerGroup // It is nil when the caller has left.
 }
 
 // sourceOf returns the address of the other end, or the zero Addr if the connection is not one of TCP.
@@ -45,56 +45,56 @@ func networkOf(a netip.Addr) netip.Prefix {
 	return network
 }
 
-func (l *lobby) enter(conn net.Conn) *caller {
+func (l *admissionQueue) enter(conn net.Conn) *caller {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.callers) >= l.seats {
-		loser := slices.MaxFunc(l.callers, func(a, b *caller) int { return a.party.size - b.party.size })
+	if len(l.callers) >= l.limit {
+		loser := slices.MaxFunc(l.callers, func(a, b *caller) int { return a.group.size - b.group.size })
 		l.remove(loser)
 		_ = loser.conn.Close() // Its goroutine ends by that.
 	}
 	c := &caller{conn: conn}
 	l.callers = append(l.callers, c)
-	l.join(c, partyKey{network: networkOf(sourceOf(conn))})
+	l.join(c, groupKey{network: networkOf(sourceOf(conn))})
 	return c
 }
 
 // promote notes that a caller has named a site of ours.
-func (l *lobby) promote(c *caller) {
+func (l *admissionQueue) promote(c *caller) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if old := c.party; old != nil {
+	if old := c.group; old != nil {
 		l.quit(c)
-		l.join(c, partyKey{old.key.network, true})
+		l.join(c, groupKey{old.key.network, true})
 	}
 }
 
 // leave frees a caller's seat. It may be called again.
-func (l *lobby) leave(c *caller) {
+func (l *admissionQueue) leave(c *caller) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.party != nil {
+	if c.group != nil {
 		l.remove(c)
 	}
 }
 
-func (l *lobby) remove(c *caller) {
+func (l *admissionQueue) remove(c *caller) {
 	i := slices.Index(l.callers, c)
 	l.callers = slices.Delete(l.callers, i, i+1)
 	l.quit(c)
 }
 
-func (l *lobby) join(c *caller, key partyKey) {
-	if l.parties[key] == nil {
-		l.parties[key] = &party{key: key}
+func (l *admissionQueue) join(c *caller, key groupKey) {
+	if l.groups[key] == nil {
+		l.groups[key] = &callerGroup{key: key}
 	}
-	c.party = l.parties[key]
-	c.party.size++
+	c.group = l.groups[key]
+	c.group.size++
 }
 
-func (l *lobby) quit(c *caller) {
-	if c.party.size--; c.party.size == 0 {
-		delete(l.parties, c.party.key)
+func (l *admissionQueue) quit(c *caller) {
+	if c.group.size--; c.group.size == 0 {
+		delete(l.groups, c.group.key)
 	}
-	c.party = nil
+	c.group = nil
 }

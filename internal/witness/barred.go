@@ -16,8 +16,8 @@ import (
 
 var barredFile = stored.Kind{IsPrivate: true, Next: "It is written anew when keys of that site are next replaced"}
 
-// mostBarred is how many resources a site's file names. The oldest give way.
-const mostBarred = 1000
+// maxBarred is how many resources a site's file names. The oldest give way.
+const maxBarred = 1000
 
 type barredList struct {
 	Resources []string `json:"resources"`
@@ -46,7 +46,7 @@ func (s *site) bar(n link.Number) error {
 	defer s.barring.Unlock()
 	s.mu.Lock()
 	next := append(slices.DeleteFunc(slices.Clone(s.barred), func(old string) bool { return old == n.String() }), n.String())
-	next = next[max(0, len(next)-mostBarred):]
+	next = next[max(0, len(next)-maxBarred):]
 	s.barred = next
 	s.mu.Unlock()
 	if err := barredFile.Write(s.barredPath(), barredList{next}); err != nil {

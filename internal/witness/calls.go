@@ -39,7 +39,7 @@ func (s *site) callServers() {
 	defer s.mu.Unlock()
 	wanted := slices.Clone(s.given)
 	for _, r := range s.resources {
-		wanted = append(wanted, r.outlook.Load().absent...)
+		wanted = append(wanted, r.linkSummary.Load().absent...)
 	}
 	slices.Sort(wanted)
 	maps.DeleteFunc(s.calls, func(address string, c *call) bool {
@@ -63,15 +63,15 @@ func (s *site) hasLink(id *link.ID) bool {
 	if id == nil || id.Site != s.number || s.resources[id.Resource] == nil {
 		return false
 	}
-	return slices.Contains(s.resources[id.Resource].outlook.Load().linked, id.Node)
+	return slices.Contains(s.resources[id.Resource].linkSummary.Load().linked, id.Node)
 }
 
 func (s *site) call(address string, c *call) {
 	var linked *link.ID
-	conn, err := (&net.Dialer{Timeout: 4 * time.Second, KeepAlive: -1}).DialContext(s.w.life, "tcp", address)
+	conn, err := (&net.Dialer{Timeout: 4 * time.Second, KeepAlive: -1}).DialContext(s.w.ctx, "tcp", address)
 	if err == nil {
 		_, err = conn.Write([]byte(link.CallMagic)) // After an error, answer fails too, and closes the connection.
-		s.w.answer(s.w.lobby.enter(conn), func(id link.ID) { linked = &id })
+		s.w.answer(s.w.admission.enter(conn), func(id link.ID) { linked = &id })
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,23 +19,23 @@ import (
 
 // A volume is one that the core has.
 type volume struct {
-	said      link.Volume // As it was last described.
+	desc      link.Volume // As it was last described.
 	isLeaving bool        // The core has been told to remove it.
 }
 
-// sightingsGrid has the sightings of all busy resources stored at a few moments, in ns. With the core's own wait
+// highWaterGrid has the sightings of all busy resources stored at a few moments, in ns. With the core's own wait
 // that is at most half a second after a tick.
-const sightingsGrid = 250e6
+const highWaterGrid = 250e6
 
-func optionsOf(said *link.Resource) replication.ResOpts {
-	o := &said.Options
+func optionsOf(desc *link.Resource) replication.ResOpts {
+	o := &desc.Options
 	return replication.ResOpts{TwoPCTimeout: o.TwoPCTimeout, TwoPCRetry: o.TwoPCRetry,
 		Quorum: replication.QuorumOpts{Nodes: o.Quorum, Redundancy: o.Redundancy, IsDefault: o.IsDefaultQuorum}}
 }
 
 // netOf returns the options that fit those of a server.
-func netOf(said *link.Resource) *replication.NetConf {
-	theirs, ours := &said.Net, replication.DefaultNetConf()
+func netOf(desc *link.Resource) *replication.NetConf {
+	theirs, ours := &desc.Net, replication.DefaultNetConf()
 	mirror := func(primaries int) uint32 { return uint32(uuid.Policy(theirs.AfterSB[primaries]).Mirror()) }
 	ours.Protocol, ours.TwoPrimaries = replication.Protocol(theirs.Protocol), theirs.TwoPrimaries
 	ours.AfterSB0P, ours.AfterSB1P, ours.AfterSB2P = mirror(0), mirror(1), mirror(2)
@@ -45,9 +45,9 @@ func netOf(said *link.Resource) *replication.NetConf {
 }
 
 // configure has the core follow a description and the registration.
-func (v *voter) configure(said *link.Resource, servers uint32) {
+func (v *voter) configure(desc *link.Resource, servers uint32) {
 	isNew := len(v.peers) == 0
-	if options := optionsOf(said); options != v.options {
+	if options := optionsOf(desc); options != v.options {
 		v.options = options
 		v.command(replication.Command{Kind: replication.CmdResOpts, Res: &options}, nil)
 	}
@@ -57,16 +57,16 @@ func (v *voter) configure(said *link.Resource, servers uint32) {
 	}
 	for node := range uint8(replication.MaxPeers + 1) {
 		if isNamed := servers&(1<<node) != 0; isNamed && v.peers[node] == nil {
-			v.addPeer(node, said)
+			v.addPeer(node, desc)
 		} else if !isNamed && v.peers[node] != nil {
 			v.removePeer(node)
 		}
 	}
-	for _, now := range said.Volumes {
+	for _, now := range desc.Volumes {
 		d := v.volumes[now.Number]
-		changed := d.said.Clients ^ now.Clients | d.said.BreakNoTies ^ now.BreakNoTies
-		d.said = now
-		v.tellOfClients(d, changed&said.Servers)
+		changed := d.desc.Clients ^ now.Clients | d.desc.BreakNoTies ^ now.BreakNoTies
+		d.desc = now
+		v.setDisklessPeers(d, changed&desc.Servers)
 	}
 	for number, d := range v.volumes {
 		if !slices.Contains(wanted, number) && !d.isLeaving {
@@ -78,15 +78,15 @@ func (v *voter) configure(said *link.Resource, servers uint32) {
 	}
 }
 
-func (v *voter) addPeer(node uint8, said *link.Resource) {
-	v.step(replication.Event{Kind: replication.EvCommand, Cmd: &replication.Command{Kind: replication.CmdNewPeer, Peer: node, Net: netOf(said)}})
+func (v *voter) addPeer(node uint8, desc *link.Resource) {
+	v.step(replication.Event{Kind: replication.EvCommand, Cmd: &replication.Command{Kind: replication.CmdNewPeer, Peer: node, Net: netOf(desc)}})
 	index, ok := v.core.ConnOf(node)
 	if !ok {
 		panic("witness: the core has refused a peer")
 	}
 	v.peers[node] = &peer{index: index}
 	for _, d := range v.volumes {
-		v.tellOfClients(d, 1<<node)
+		v.setDisklessPeers(d, 1<<node)
 	}
 	v.command(replication.Command{Kind: replication.CmdConnect, Peer: node}, nil)
 }
@@ -104,13 +104,13 @@ func (v *voter) removePeer(node uint8) {
 	}
 }
 
-// tellOfClients tells the core, for some of the servers, whether they are meant to have a disk.
-func (v *voter) tellOfClients(d *volume, servers uint32) {
+// setDisklessPeers tells the core, for some of the servers, whether they are meant to have a disk.
+func (v *voter) setDisklessPeers(d *volume, servers uint32) {
 	for node := range v.peers {
 		if bit := uint32(1) << node; servers&bit != 0 {
 			conf := replication.DefaultPeerDeviceConf()
-			conf.Client, conf.NoTiebreaker = d.said.Clients&bit != 0, d.said.BreakNoTies&bit != 0
-			v.command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: node, Vol: int(d.said.Number), PeerDev: &conf}, nil)
+			conf.Client, conf.NoTiebreaker = d.desc.Clients&bit != 0, d.desc.BreakNoTies&bit != 0
+			v.command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: node, Vol: int(d.desc.Number), PeerDev: &conf}, nil)
 		}
 	}
 }
@@ -121,17 +121,17 @@ func (v *voter) addVolume(number uint16) {
 		return
 	}
 	file := v.r.voteFile(number)
-	var vote, sightings []byte
+	var vote, marks []byte
 	var err, err2 error
 	v.r.site.useDisk(func() {
 		vote, err = votes.Load(file)
-		sightings, err2 = votes.LoadSightings(votes.SightingsFile(file))
+		marks, err2 = votes.LoadHighWater(votes.HighWaterFile(file))
 	})
 	if err := errors.Join(err, err2); err != nil {
 		v.r.log.Warn().Err(err).Uint16("volume", number).Msg("a stored vote cannot be used. The witness votes again when both servers have admitted it")
 	}
-	v.volumes[number] = &volume{said: link.Volume{Number: number}}
-	v.command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: true, Vote: vote, Sightings: sightings}, nil)
+	v.volumes[number] = &volume{desc: link.Volume{Number: number}}
+	v.command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: true, Vote: vote, HighWaterMarks: marks}, nil)
 }
 
 // removeVolume removes a volume that no server has, with its vote. If the core refuses, the next description tries again.
@@ -144,8 +144,8 @@ func (v *voter) removeVolume(number uint16, d *volume) {
 		delete(v.volumes, number)
 		if slices.Contains(v.r.stored.volumes(), number) { // It has come back meanwhile.
 			v.addVolume(number)
-			v.volumes[number].said = d.said
-			v.tellOfClients(v.volumes[number], d.said.Clients)
+			v.volumes[number].desc = d.desc
+			v.setDisklessPeers(v.volumes[number], d.desc.Clients)
 		}
 		v.sweepVotes()
 	})
@@ -166,21 +166,21 @@ func (v *voter) sweepVotes() {
 // store writes a vote or sightings, and then tells the core.
 func (v *voter) store(x replication.StoreVote) {
 	file, write := v.r.voteFile(uint16(x.Vol)), votes.Store
-	if x.Of == replication.OfSightings {
-		file, write = votes.SightingsFile(file), votes.StoreSightings
+	if x.Of == replication.OfHighWaterMarks {
+		file, write = votes.HighWaterFile(file), votes.StoreHighWater
 	}
 	v.stores.Add(1)
 	go func() {
-		if x.Of == replication.OfSightings { // Nothing waits for them.
-			_ = pause.For(v.life, time.Duration(sightingsGrid-now()%sightingsGrid)) // The store then fails too.
+		if x.Of == replication.OfHighWaterMarks { // Nothing waits for them.
+			_ = pause.For(v.ctx, time.Duration(highWaterGrid-now()%highWaterGrid)) // The store then fails too.
 		}
 		turns, err := v.r.site.stores, error(nil)
 		select {
 		case turns <- struct{}{}:
-			err = write(v.life, file, x.Data)
+			err = write(v.ctx, file, x.Data)
 			<-turns
-		case <-v.life.Done():
-			err = v.life.Err()
+		case <-v.ctx.Done():
+			err = v.ctx.Err()
 		}
 		v.stores.Done()
 		v.resume(func() {

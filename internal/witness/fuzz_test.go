@@ -72,10 +72,10 @@ func FuzzPort(f *testing.F) {
 	s, key := w.site(token.Site()), token.Key(link.Number{1}, 0)
 	clean := func() { s.resource(key.Resource).remove(key.Node, false) }
 
-	f.Add(false, recorded(func(c net.Conn) { w.answer(w.lobby.enter(c), nil) }, func(c net.Conn) { must(link.Introduce(c, key)) }))
+	f.Add(false, recorded(func(c net.Conn) { w.answer(w.admission.enter(c), nil) }, func(c net.Conn) { must(link.AuthenticateToWitness(c, key)) }))
 	f.Add(false, []byte("urbdwit1 another site's number"))
-	f.Add(true, link.MessageFrame(link.Hello{Wish: link.WishCheck}))
-	f.Add(true, link.MessageFrame(link.Hello{Wish: link.WishRemove}))
+	f.Add(true, link.MessageFrame(link.Hello{Intent: link.IntentCheck}))
+	f.Add(true, link.MessageFrame(link.Hello{Intent: link.IntentRemove}))
 	talk := recorded(func(c net.Conn) { s.serve(newSession(key.ID, c, c), func() {}) }, converse)
 	clean()
 	f.Add(true, talk)
@@ -90,13 +90,13 @@ func FuzzPort(f *testing.F) {
 			s.serve(newSession(key.ID, c, c), func() {})
 			clean()
 		} else {
-			w.answer(w.lobby.enter(c), nil)
+			w.answer(w.admission.enter(c), nil)
 		}
 		if errors := log.take(); errors != nil {
 			t.Fatalf("%s", errors)
 		}
-		if left := filesIn(folder.ofSite(key.Site)); len(left) > 0 || len(s.allResources()) > 0 || s.weight != 0 || len(w.lobby.callers) > 0 {
-			t.Fatalf("left are the files %v, a weight of %d, and %d callers", left, s.weight, len(w.lobby.callers))
+		if left := filesIn(folder.ofSite(key.Site)); len(left) > 0 || len(s.allResources()) > 0 || s.weight != 0 || len(w.admission.callers) > 0 {
+			t.Fatalf("left are the files %v, a weight of %d, and %d callers", left, s.weight, len(w.admission.callers))
 		}
 	})
 }
@@ -123,29 +123,29 @@ func recorded(witness, server func(net.Conn)) []byte {
 	})
 	c := must(net.Dial("tcp", ln.Addr().String()))
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(timeout))
 	server(tapped{c, &sent})
 	return sent.Bytes()
 }
 
 // converse plays a server with a real core that has no disk, until it has sent its vote.
 func converse(c net.Conn) {
-	said := demo(0)
-	must(c.Write(helloOf(said)))
+	desc := demo(0)
+	must(c.Write(helloOf(desc)))
 	if err := link.ReadMessage(c, new(link.Welcome)); err != nil {
 		panic(err)
 	}
-	core := replication.New(replication.Config{Name: "demo", Seed: 1, Depth: 1, KeepsVotes: true, Options: optionsOf(said)})
+	core := replication.New(replication.Config{Name: "demo", Seed: 1, Depth: 1, KeepsVotes: true, Options: optionsOf(desc)})
 	step := func(ev replication.Event) {
 		ev.Now = now()
 		core.Step(&ev)
 	}
-	for _, cmd := range []replication.Command{{Kind: replication.CmdNewVolume, Client: true}, {Kind: replication.CmdNewPeer, Peer: 2, Net: netOf(said)},
-		{Kind: replication.CmdNewPeer, Peer: 1, Net: netOf(said)}, {Kind: replication.CmdConnect, Peer: 2}} {
+	for _, cmd := range []replication.Command{{Kind: replication.CmdNewVolume, Client: true}, {Kind: replication.CmdNewPeer, Peer: 2, Net: netOf(desc)},
+		{Kind: replication.CmdNewPeer, Peer: 1, Net: netOf(desc)}, {Kind: replication.CmdConnect, Peer: 2}} {
 		step(replication.Event{Kind: replication.EvCommand, Cmd: &cmd})
 		core.Ready()
 	}
-	step(replication.Event{Kind: replication.EvConnUp, Version: level.Version, Features: level.Features, Release: link.Ours.Release})
+	step(replication.Event{Kind: replication.EvConnUp, Version: level.Version, Features: level.Features, Release: link.OwnGreeting.Release})
 	ours := session{}
 	for {
 		for _, o := range core.Ready().Send {

@@ -18,8 +18,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// patience is how long a test waits for what has to happen.
-const patience = time.Minute
+// timeout is how long a test waits for what has to happen.
+const timeout = time.Minute
 
 // A rig is a witness on loopback.
 type rig struct {
@@ -70,33 +70,33 @@ func demo(volumes ...uint16) *link.Resource {
 }
 
 func helloOf(r *link.Resource) []byte {
-	return link.MessageFrame(link.Hello{Wish: link.WishLink, Greeting: link.Ours, Resource: r})
+	return link.MessageFrame(link.Hello{Intent: link.IntentLink, Greeting: link.OwnGreeting, Resource: r})
 }
 
 func (r *rig) dial() net.Conn {
 	c := must(net.Dial("tcp", r.address))
 	r.t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(timeout))
 	return c
 }
 
 // tryLink asks for a link as a server does.
-func tryLink(c net.Conn, k link.Key, said *link.Resource) (net.Conn, error) {
-	secure, err := link.Introduce(c, k)
+func tryLink(c net.Conn, k link.Key, desc *link.Resource) (net.Conn, error) {
+	secure, err := link.AuthenticateToWitness(c, k)
 	if err != nil {
 		return nil, err
 	}
 	var answer link.Welcome
-	_, err = secure.Write(helloOf(said))
+	_, err = secure.Write(helloOf(desc))
 	if err = errors.Join(err, link.ReadMessage(secure, &answer)); err == nil && answer.Refusal != "" {
 		err = answer.Refusal
 	}
 	return secure, err
 }
 
-func (r *rig) link(k link.Key, said *link.Resource) net.Conn {
+func (r *rig) link(k link.Key, desc *link.Resource) net.Conn {
 	r.t.Helper()
-	c, err := tryLink(r.dial(), k, said)
+	c, err := tryLink(r.dial(), k, desc)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -138,9 +138,9 @@ func awaitEnd(t *testing.T, c net.Conn) {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, patience)
+			t.Fatalf("%s: not within %v", what, timeout)
 		}
 	}
 }

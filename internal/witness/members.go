@@ -28,7 +28,7 @@ func (r *resource) linkedClaims() map[uint8]uint32 {
 	if r.voter != nil {
 		for node, p := range r.voter.peers {
 			if p.session != nil {
-				claims[node] = p.session.said.Servers
+				claims[node] = p.session.desc.Servers
 			}
 		}
 	}
@@ -53,11 +53,11 @@ func (r *resource) namedIn(claims map[uint8]uint32) (named uint32) {
 
 // serversWith returns the servers that are named once a server has given its description. It refuses a server that has left,
 // or that no member has named yet.
-func (r *resource) serversWith(node uint8, said *link.Resource) (named uint32, _ error) {
+func (r *resource) serversWith(node uint8, desc *link.Resource) (named uint32, _ error) {
 	claims := r.linkedClaims()
 	_, isRegistered := r.stored.Servers[node]
 	isKnown := isRegistered || len(r.stored.Servers) == 0 || r.namedIn(claims)&(1<<node) != 0
-	claims[node] = said.Servers
+	claims[node] = desc.Servers
 	if named = r.namedIn(claims); !isKnown || named&(1<<node) == 0 {
 		return 0, link.ErrNoMember
 	}
@@ -84,7 +84,7 @@ func (r *resource) dropLeavers() {
 	}
 	for node := range claims {
 		if c := r.voter.sessionOf(node); named&(1<<node) != 0 {
-			_ = r.follow(c, c.said) // It has been followed before. After a failure of the disk, the next description tries again.
+			_ = r.follow(c, c.desc) // It has been followed before. After a failure of the disk, the next description tries again.
 			return
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-func (r *rig) refuses(k link.Key, said *link.Resource) {
+func (r *rig) refuses(k link.Key, desc *link.Resource) {
 	r.t.Helper()
-	if _, err := tryLink(r.dial(), k, said); err != link.ErrNoMember {
+	if _, err := tryLink(r.dial(), k, desc); err != link.ErrNoMember {
 		r.t.Errorf("the link of node-id %d: %v", k.Node, err)
 	}
 }

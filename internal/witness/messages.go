@@ -11,17 +11,17 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/notify/news"
+	"github.com/urbd/urbd/internal/notify/alerts"
 	"github.com/urbd/urbd/internal/notify/notifyfile"
-	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/notify/sender"
 	"github.com/urbd/urbd/internal/pause"
 )
 
 // This file is "urbd witness notify". The witness tells what no server can: that a whole site is dark, and that its own
 // folder fails.
 
-func (f Folder) settingsPath() string { return filepath.Join(string(f), "notify.json") }
-func (f Folder) bookPath() string     { return filepath.Join(string(f), "notify-book.json") }
+func (f Folder) settingsPath() string    { return filepath.Join(string(f), "notify.json") }
+func (f Folder) notifyStatePath() string { return filepath.Join(string(f), "notify-book.json") }
 
 func machineName() string {
 	name, _ := os.Hostname() // Linux always has one.
@@ -59,7 +59,7 @@ func (c *Command) notify(words []string) (run func() error, _ error) {
 }
 
 func (c *Command) setMessages(s *notifyfile.Settings) error {
-	for _, w := range teller.Ways(s) {
+	for _, w := range sender.Channels(s) {
 		if err := w.Check(); err != nil {
 			return fmt.Errorf("messages %s cannot be sent: %w. Nothing was done", w.Name, err)
 		}
@@ -76,10 +76,10 @@ func (c *Command) showMessages() error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "The witness sends %s.\n%s", teller.Describe(s), teller.DescribeURL(s))
-	t := &teller.Teller{}
-	t.Load(c.folder.bookPath())
-	for _, failure := range t.Failures(teller.Ways(s)) {
+	fmt.Fprintf(c.Out, "The witness sends %s.\n%s", sender.Describe(s), sender.DescribeURL(s))
+	t := &sender.Sender{}
+	t.Load(c.folder.notifyStatePath())
+	for _, failure := range t.Failures(sender.Channels(s)) {
 		err = errors.Join(err, errors.New(failure))
 	}
 	return err
@@ -91,60 +91,60 @@ func (c *Command) testMessages() error {
 	if s == nil {
 		return cmp.Or(err, errors.New("the witness sends no messages. Run 'urbd witness notify' with --mail, --url-file or --program"))
 	}
-	reply, err := c.folder.askWitness(adminRequest{SendTest: true}, teller.TestTimeout)
+	reply, err := c.folder.askWitness(adminRequest{SendTest: true}, sender.TestTimeout)
 	if err != nil {
 		return fmt.Errorf("no test was sent, because the witness does not answer (%w). Start it, or restart it if it is of an earlier release", err)
 	}
 	if !reflect.DeepEqual(reply.Test.Settings, s) {
 		return errors.New("the witness cannot read these settings, and so does not use them. Its log says why")
 	}
-	for i, w := range teller.Ways(s) {
+	for i, w := range sender.Channels(s) {
 		if failure := reply.Test.Failures[i]; failure != "" {
 			err = errors.Join(err, fmt.Errorf("a test could not be sent %s: %s", w.Name, failure))
 		} else {
 			fmt.Fprintf(c.Out, "A test was sent %s.\n", w.Name)
 		}
 	}
-	if advice := teller.ProxyAdvice(s); err != nil && advice != "" {
+	if advice := sender.ProxyAdvice(s); err != nil && advice != "" {
 		fmt.Fprintln(c.Err, advice)
 	}
 	return err
 }
 
-// An audience is what the messages need of the folder.
-type audience struct {
+// An notifyConfig is what the messages need of the folder.
+type notifyConfig struct {
 	settings *notifyfile.Settings
 	sites    []siteEntry
 }
 
-// readAudience keeps the last audience while the folder fails, because that is what has to be told.
-func (w *Witness) readAudience() {
+// readNotifyConfig keeps the last audience while the folder fails, because that is what has to be told.
+func (w *Witness) readNotifyConfig() {
 	s, err := notifyfile.Read(w.Folder.settingsPath())
 	if err != nil {
-		w.strayLog.Error().Err(err).Msg("the settings of the messages cannot be read")
+		w.sampledLog.Error().Err(err).Msg("the settings of the messages cannot be read")
 	} else if _, err := os.Stat(w.Folder.sitesPath()); s == nil && err == nil {
-		w.audience.Store(&audience{})
+		w.notifyConfig.Store(&notifyConfig{})
 	} else if sites, err := w.Folder.sites(); s != nil && err == nil {
-		w.audience.Store(&audience{s, sites})
+		w.notifyConfig.Store(&notifyConfig{s, sites})
 	}
 }
 
 // sendMessages runs for as long as the witness lives. Another goroutine reads the folder, which may hang.
 func (w *Witness) sendMessages() {
-	t := &teller.Teller{Node: machineName(), Period: cmp.Or(w.MessagePeriod, teller.DefaultPeriod), Path: w.Folder.bookPath(), Log: w.Log}
+	t := &sender.Sender{Node: machineName(), Period: cmp.Or(w.MessagePeriod, sender.DefaultPeriod), Path: w.Folder.notifyStatePath(), Log: w.Log}
 	t.Load(t.Path)
-	w.readAudience()
-	before := w.audience.Load().settings
+	w.readNotifyConfig()
+	before := w.notifyConfig.Load().settings
 	w.tasks.Go(func() {
-		for pause.For(w.life, t.Period) == nil {
-			w.readAudience()
+		for pause.For(w.ctx, t.Period) == nil {
+			w.readNotifyConfig()
 		}
 	})
-	for pause.For(w.life, t.Period) == nil { // The first pause lets the servers connect.
-		a := w.audience.Load()
-		ways := teller.Ways(a.settings)
+	for pause.For(w.ctx, t.Period) == nil { // The first pause lets the servers connect.
+		a := w.notifyConfig.Load()
+		channels := sender.Channels(a.settings)
 		if a.settings != nil || before != nil {
-			t.Round(w.life, ways, w.look(a.sites))
+			t.Round(w.ctx, channels, w.poll(a.sites))
 		}
 		if !reflect.DeepEqual(a.settings, before) {
 			w.announce(a.settings)
@@ -155,35 +155,35 @@ func (w *Witness) sendMessages() {
 
 // announce sends a test by new settings.
 func (w *Witness) announce(s *notifyfile.Settings) {
-	ways := teller.Ways(s)
-	for i, failure := range teller.SendTest(w.life, machineName(), s).Failures {
+	channels := sender.Channels(s)
+	for i, failure := range sender.SendTest(w.ctx, machineName(), s).Failures {
 		if failure != "" {
-			w.Log.Error().Str("error", failure).Msg("a test could not be sent " + ways[i].Name)
+			w.Log.Error().Str("error", failure).Msg("a test could not be sent " + channels[i].Name)
 		}
 	}
 }
 
-// look takes no lock that is held while the disk is used.
-func (w *Witness) look(sites []siteEntry) (look news.Look) {
+// poll takes no lock that is held while the disk is used.
+func (w *Witness) poll(sites []siteEntry) (poll alerts.Poll) {
 	if why := w.FolderTrouble(); why != "" {
-		look.Hides = func(news.Story) bool { return true } // A folder that is lost takes its sites along.
-		look.Sights = append(look.Sights, news.Sight{Topic: "witness-folder", Level: news.Warning, Story: news.Story{Kind: "witness-folder",
+		poll.Hides = func(alerts.Details) bool { return true } // A folder that is lost takes its sites along.
+		poll.Observations = append(poll.Observations, alerts.Observation{Topic: "witness-folder", Level: alerts.Warning, Details: alerts.Details{Kind: "witness-folder",
 			Reason: "The folder of the witness cannot take a vote: " + why + ".", Risk: "No pair can fail over by this witness.",
 			Next: "Make the folder writable, with room to spare. If its files are lost, make new tokens, and give them to 'urbdadm apply --witness'."}})
 	}
 	for _, e := range sites {
 		if s := w.site(e.token.Site()); s != nil && s.isDark() {
-			look.Sights = append(look.Sights, news.Sight{Topic: "site-dark " + e.Name, Level: news.Critical, Story: news.Story{Kind: "site-dark", About: e.Name,
+			poll.Observations = append(poll.Observations, alerts.Observation{Topic: "site-dark " + e.Name, Level: alerts.Critical, Details: alerts.Details{Kind: "site-dark", About: e.Name,
 				Reason: "No server of the site " + e.Name + " is connected to the witness.",
 				Risk:   "The site may have lost its power or its uplink, and then cannot tell you so itself.",
 				Next:   "Check the site, and the network of the witness. If the site is gone for good, run: urbd witness revoke " + e.Name}})
 		}
 	}
-	return look
+	return poll
 }
 
 // isDark reports whether the site has resources, and none of them has a link.
 func (s *site) isDark() bool {
 	resources := s.allResources()
-	return len(resources) > 0 && !slices.ContainsFunc(resources, func(r *resource) bool { return len(r.outlook.Load().linked) > 0 })
+	return len(resources) > 0 && !slices.ContainsFunc(resources, func(r *resource) bool { return len(r.linkSummary.Load().linked) > 0 })
 }

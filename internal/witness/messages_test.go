@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/notify/sender"
 )
 
 func TestMessagesOfADarkSiteAndALostFolder(t *testing.T) {
 	subjects := make(chan string, 100)
 	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var m teller.Message
+		var m sender.Message
 		_ = json.NewDecoder(r.Body).Decode(&m) // An empty subject fails the test.
 		subjects <- m.Subject
 	}))
@@ -28,7 +28,7 @@ func TestMessagesOfADarkSiteAndALostFolder(t *testing.T) {
 			if !strings.HasSuffix(got, ": "+want) {
 				t.Fatalf("got %q, want %q", got, want)
 			}
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			t.Fatalf("no message says %q", want)
 		}
 	}

@@ -19,8 +19,8 @@ import (
 // folder that has failed would otherwise show only in a fail-over.
 
 const (
-	// probePatience is how long a look at the folder may take.
-	probePatience = 10 * time.Second
+	// probeTimeout is how long a look at the folder may take.
+	probeTimeout = 10 * time.Second
 
 	// probeWritesEvery is the time between two writes that only try the folder. It may be on a memory card, which wears.
 	probeWritesEvery = time.Minute
@@ -38,7 +38,7 @@ func (w *Witness) FolderTrouble() string {
 // watchFolder probes the folder for as long as the witness lives.
 func (w *Witness) watchFolder() {
 	var written time.Time
-	machine.WatchFolder(w.life, probePatience, func() string {
+	machine.WatchFolder(w.ctx, probeTimeout, func() string {
 		writes := time.Since(written) >= probeWritesEvery
 		why := w.probe(writes)
 		if writes && why == "" {
@@ -81,7 +81,7 @@ func (w *Witness) folderChanged(why string) {
 	}
 	for _, s := range w.allSites() {
 		for _, r := range s.allResources() {
-			w.tasks.Go(func() { _ = r.do(func() error { return nil }) }) // It ends with tellServers. A closed resource has no servers.
+			w.tasks.Go(func() { _ = r.do(func() error { return nil }) }) // It ends with sendStatus. A closed resource has no servers.
 		}
 	}
 }
@@ -97,8 +97,8 @@ func (v *voter) storeFailed(err error) {
 	file := filepath.Join(filepath.Dir(v.r.voteFile(0)), probeName)
 	v.stores.Add(1)
 	go func() {
-		for err != nil && pause.For(v.life, time.Second) == nil {
-			v.r.site.useDisk(func() { err = votes.Probe(v.life, file) })
+		for err != nil && pause.For(v.ctx, time.Second) == nil {
+			v.r.site.useDisk(func() { err = votes.Probe(v.ctx, file) })
 		}
 		v.stores.Done()
 		v.resume(func() {
@@ -108,17 +108,17 @@ func (v *voter) storeFailed(err error) {
 	}()
 }
 
-// tellServers sends the news to each server that has not got them.
-func (v *voter) tellServers() {
-	news := link.News{CannotStore: v.storeFails || v.r.site.w.FolderTrouble() != ""}
+// sendStatus sends the news to each server that has not got them.
+func (v *voter) sendStatus() {
+	news := link.Status{CannotStore: v.storeFails || v.r.site.w.FolderTrouble() != ""}
 	for node, p := range v.peers {
 		if p.isUp {
 			news.Reaches |= 1 << node
 		}
 	}
 	for _, p := range v.peers {
-		if p.isUp && p.session.told != news {
-			p.session.told = news
+		if p.isUp && p.session.lastStatus != news {
+			p.session.lastStatus = news
 			p.session.queue(link.MessageFrame(news))
 		}
 	}

@@ -15,14 +15,14 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-func awaitNews(t *testing.T, c net.Conn, want link.News) {
+func awaitNews(t *testing.T, c net.Conn, want link.Status) {
 	t.Helper()
 	for {
 		channel, body, err := link.ReadFrame(c, nil)
 		if err != nil {
 			t.Fatalf("waiting for %+v: %v", want, err)
 		}
-		var news link.News
+		var news link.Status
 		if channel == link.Message && jsonform.Unmarshal(body, &news) == nil && news == want {
 			return
 		}
@@ -33,18 +33,20 @@ func TestServersHearOfLinksAndOfFailedStores(t *testing.T) {
 	r := newRig(t, Config{})
 	keys := must(r.Folder.Token("shop")).NewKeys(0, 1)
 	alpha, beta := r.link(keys[0], demo(0)), r.link(keys[1], demo(0))
-	awaitNews(t, alpha, link.News{Reaches: 0b11})
+	awaitNews(t, alpha, link.Status{Reaches: 0b11})
 	beta.Close()
-	awaitNews(t, alpha, link.News{Reaches: 0b01})
+	awaitNews(t, alpha, link.Status{Reaches: 0b01})
 
 	inTheWay := filepath.Join(r.Folder.ofSite(keys[0].Site), "votes")
 	if err := errors.Join(os.RemoveAll(inTheWay), os.WriteFile(inTheWay, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	r.inside(keys[0], func(v *voter) { v.store(replication.StoreVote{Of: replication.OfSightings, Data: make([]byte, 48)}) })
-	awaitNews(t, alpha, link.News{Reaches: 0b01, CannotStore: true})
+	r.inside(keys[0], func(v *voter) {
+		v.store(replication.StoreVote{Of: replication.OfHighWaterMarks, Data: make([]byte, 48)})
+	})
+	awaitNews(t, alpha, link.Status{Reaches: 0b01, CannotStore: true})
 	os.Remove(inTheWay)
-	awaitNews(t, alpha, link.News{Reaches: 0b01})
+	awaitNews(t, alpha, link.Status{Reaches: 0b01})
 }
 
 func TestFolderThatIsGone(t *testing.T) {

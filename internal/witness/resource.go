@@ -22,9 +22,9 @@ import (
 
 // A resource is one resource of one site.
 type resource struct {
-	site    *site
-	number  link.Number
-	outlook atomic.Pointer[outlook]
+	site        *site
+	number      link.Number
+	linkSummary atomic.Pointer[linkSummary]
 
 	mu       sync.Mutex
 	log      zerolog.Logger
@@ -36,8 +36,8 @@ type resource struct {
 	isUnstored bool
 }
 
-// outlook is what calls.go may know of a resource without its lock, which may be held while the disk is slow.
-type outlook struct {
+// linkSummary is what calls.go may know of a resource without its lock, which may be held while the disk is slow.
+type linkSummary struct {
 	linked []uint8  // By node-id.
 	absent []string // The addresses of the other servers.
 }
@@ -73,7 +73,7 @@ func (r *resource) adopt(stored registration) {
 }
 
 func (r *resource) publish() {
-	var seen outlook
+	var seen linkSummary
 	for node, s := range r.stored.Servers {
 		if r.voter != nil && r.voter.sessionOf(node) != nil {
 			seen.linked = append(seen.linked, node)
@@ -81,7 +81,7 @@ func (r *resource) publish() {
 			seen.absent = append(seen.absent, s.Address.String())
 		}
 	}
-	r.outlook.Store(&seen)
+	r.linkSummary.Store(&seen)
 }
 
 // weightOf counts each volume once for every two servers. A volume that the core has yet to remove counts too.
@@ -189,36 +189,36 @@ func (r *resource) admit(c *session, hello *link.Hello) error {
 
 // follow takes a server's description. The resource has the servers that members.go gives it, and the volumes that any
 // of them has named last. So a change takes full effect when all servers have made it.
-func (r *resource) follow(c *session, said *link.Resource) error {
-	if err := said.Check(c.id.Node); err != nil {
+func (r *resource) follow(c *session, desc *link.Resource) error {
+	if err := desc.Check(c.id.Node); err != nil {
 		return err
 	}
-	if len(r.stored.Servers) > 0 && said.Witness != r.stored.Node {
-		return fmt.Errorf("it gives the witness the node-id %d, and the resource is registered with %d", said.Witness, r.stored.Node)
+	if len(r.stored.Servers) > 0 && desc.Witness != r.stored.Node {
+		return fmt.Errorf("it gives the witness the node-id %d, and the resource is registered with %d", desc.Witness, r.stored.Node)
 	}
-	servers, err := r.serversWith(c.id.Node, said)
+	servers, err := r.serversWith(c.id.Node, desc)
 	if err != nil {
 		return err
 	}
-	next := registration{Name: said.Name, Node: said.Witness, Servers: r.registered(servers)}
-	next.Servers[c.id.Node] = serverOf(c, said)
+	next := registration{Name: desc.Name, Node: desc.Witness, Servers: r.registered(servers)}
+	next.Servers[c.id.Node] = serverOf(c, desc)
 	if err := r.store(next, servers); err != nil {
 		return err
 	}
-	c.said = said
+	c.desc = desc
 	if r.voter == nil {
-		r.voter = newVoter(r, said)
+		r.voter = newVoter(r, desc)
 	}
-	r.voter.configure(said, servers)
+	r.voter.configure(desc, servers)
 	return nil
 }
 
-func serverOf(c *session, said *link.Resource) (s server) {
-	for _, v := range said.Volumes {
+func serverOf(c *session, desc *link.Resource) (s server) {
+	for _, v := range desc.Volumes {
 		s.Volumes = append(s.Volumes, v.Number)
 	}
-	if source := sourceOf(c.tcp); source.IsValid() && source == said.Address.Addr().Unmap() {
-		s.Address = netip.AddrPortFrom(source, said.Address.Port())
+	if source := sourceOf(c.tcp); source.IsValid() && source == desc.Address.Addr().Unmap() {
+		s.Address = netip.AddrPortFrom(source, desc.Address.Port())
 	}
 	return s
 }
@@ -257,7 +257,7 @@ func (r *resource) serve(c *session) {
 			cost, err = r.take(c, frame, c.room)
 			return err
 		})
-		r.site.pay(cost)
+		r.site.throttle(cost)
 	}
 	_ = r.do(func() error { // A resource that is closed has ended its links.
 		if r.voter != nil {
@@ -276,11 +276,11 @@ func (r *resource) take(c *session, frame link.Channel, body []byte) (cost int, 
 	if frame != link.Message {
 		return r.voter.receive(c, frame, body)
 	}
-	var said link.Resource
-	if err := jsonform.Unmarshal(body, &said); err != nil {
+	var desc link.Resource
+	if err := jsonform.Unmarshal(body, &desc); err != nil {
 		return messageCost, err
 	}
-	err = r.follow(c, &said)
+	err = r.follow(c, &desc)
 	if errors.Is(err, link.ErrFull) || errors.Is(err, link.ErrCannotStore) { // The volumes that the resource has keep their vote.
 		r.log.Warn().Err(err).Msg("the witness cannot follow a change of the resource")
 		return messageCost, nil

@@ -17,8 +17,8 @@ import (
 var level = wire.Level{Version: link.Version, Features: wire.FeaturesOfUrbd}
 
 const (
-	// mostUnsent is how many bytes may wait for a server that takes nothing, beyond what TCP holds.
-	mostUnsent = 128 << 10
+	// maxUnsent is how many bytes may wait for a server that takes nothing, beyond what TCP holds.
+	maxUnsent = 128 << 10
 
 	// linger is how long a server gets to take the last packets of a link that has been ended, and to close.
 	linger = time.Second
@@ -29,8 +29,8 @@ type session struct {
 	id          link.ID
 	tcp, secure net.Conn
 	release     release.Level  // Of the server.
-	said        *link.Resource // The server's last description.
-	told        link.News      // The last news that the server was sent.
+	desc        *link.Resource // The server's last description.
+	lastStatus  link.Status    // The last news that the server was sent.
 
 	room     []byte    // For a frame. It belongs to the goroutine that reads.
 	received [2][]byte // The beginning of the next packet, by link.Channel.
@@ -49,7 +49,7 @@ func newSession(id link.ID, tcp, secure net.Conn) *session {
 // welcome tells the server that its link is up. From then on the core's pings find out whether the server is there.
 func (c *session) welcome() {
 	_ = c.tcp.SetDeadline(time.Time{}) // It fails only for a closed socket.
-	c.queue(link.MessageFrame(link.Welcome{Greeting: link.Ours}))
+	c.queue(link.MessageFrame(link.Welcome{Greeting: link.OwnGreeting}))
 }
 
 var streams = [...]wire.Stream{link.Data: wire.Data, link.Control: wire.Control}
@@ -111,7 +111,7 @@ func (c *session) send(s wire.Stream, p *wire.Packet) {
 func (c *session) queue(frame []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.unsent) > mostUnsent {
+	if len(c.unsent) > maxUnsent {
 		_ = c.tcp.Close() // The goroutine that reads then ends the link.
 		return
 	}

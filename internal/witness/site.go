@@ -117,8 +117,8 @@ func (s *site) isFull() bool {
 	return s.weight >= s.w.SiteLimit
 }
 
-// pay charges the site for some packets, and waits if it has sent too many.
-func (s *site) pay(packets int) {
+// throttle charges the site for some packets, and waits if it has sent too many.
+func (s *site) throttle(packets int) {
 	now := time.Now()
 	s.mu.Lock()
 	if s.busyUntil.Before(now) {
@@ -128,12 +128,12 @@ func (s *site) pay(packets int) {
 	wait := s.busyUntil.Sub(now) - packetBurst
 	s.mu.Unlock()
 	if wait > 0 {
-		_ = pause.For(s.w.life, wait)
+		_ = pause.For(s.w.ctx, wait)
 	}
 }
 
-// isInDebt reports whether pay would wait. Callers must not wait, because nothing bounds their number.
-func (s *site) isInDebt() bool {
+// isThrottled reports whether pay would wait. Callers must not wait, because nothing bounds their number.
+func (s *site) isThrottled() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Until(s.busyUntil) > packetBurst
@@ -150,17 +150,17 @@ func (s *site) useDisk(f func()) {
 // serves until its end.
 func (s *site) serve(c *session, linked func()) {
 	var hello link.Hello
-	if link.ReadMessage(c.secure, &hello) != nil || s.isInDebt() {
+	if link.ReadMessage(c.secure, &hello) != nil || s.isThrottled() {
 		return
 	}
-	s.pay(messageCost)
-	r, err := s.grant(c, &hello)
+	s.throttle(messageCost)
+	r, err := s.handleHello(c, &hello)
 	if err == nil && r != nil {
 		linked()
 		r.serve(c)
 		return
 	}
-	answer := link.Welcome{Greeting: link.Ours}
+	answer := link.Welcome{Greeting: link.OwnGreeting}
 	if err != nil {
 		s.log.Warn().Stringer("id", c.id.Resource).Uint8("peer_node_id", c.id.Node).Stringer("from", sourceOf(c.tcp)).Err(err).Msg("a server is turned away")
 		answer.Refusal, _ = errors.AsType[link.Refusal](err)
@@ -169,18 +169,18 @@ func (s *site) serve(c *session, linked func()) {
 	_, _ = c.secure.Write(link.MessageFrame(answer)) // A caller who has gone needs no answer.
 }
 
-// grant carries out a wish. It returns the resource if the wish was for a link.
-func (s *site) grant(c *session, hello *link.Hello) (*resource, error) {
+// handleHello carries out a wish. It returns the resource if the wish was for a link.
+func (s *site) handleHello(c *session, hello *link.Hello) (*resource, error) {
 	c.release = hello.Release
 	if err := release.Accept("the server", c.release); err != nil {
 		return nil, err
 	}
 	switch {
-	case hello.Wish == link.WishCheck && s.isFull():
+	case hello.Intent == link.IntentCheck && s.isFull():
 		return nil, link.ErrFull
-	case hello.Wish == link.WishCheck:
+	case hello.Intent == link.IntentCheck:
 		return nil, nil
-	case hello.Wish != link.WishRemove && (hello.Wish != link.WishLink || hello.Resource == nil):
+	case hello.Intent != link.IntentRemove && (hello.Intent != link.IntentLink || hello.Resource == nil):
 		return nil, errors.New("its hello is of a kind that this release does not know")
 	}
 	for {
@@ -188,7 +188,7 @@ func (s *site) grant(c *session, hello *link.Hello) (*resource, error) {
 		if r == nil {
 			return nil, link.ErrUnknownToken
 		}
-		if hello.Wish == link.WishRemove {
+		if hello.Intent == link.IntentRemove {
 			return nil, r.remove(c.id.Node, hello.Bars)
 		}
 		if err := r.admit(c, hello); err != errClosed { // Otherwise another caller has removed it meanwhile.

@@ -31,8 +31,8 @@ type voter struct {
 	timer   *time.Timer
 	timerAt int64
 
-	life   context.Context
-	end    context.CancelFunc
+	ctx    context.Context
+	cancel context.CancelFunc
 	stores sync.WaitGroup
 }
 
@@ -54,13 +54,13 @@ var epoch = time.Now()
 // given lasts longer then, and never shorter.
 func now() int64 { return int64(time.Since(epoch)) + 1 }
 
-func newVoter(r *resource, said *link.Resource) *voter {
+func newVoter(r *resource, desc *link.Resource) *voter {
 	var seed [8]byte
 	_, _ = rand.Read(seed[:]) // It never fails.
-	v := &voter{r: r, options: optionsOf(said), peers: map[uint8]*peer{}, volumes: map[uint16]*volume{}, replies: map[uint64]func(replication.Reply){}}
-	v.core = replication.New(replication.Config{Name: said.Name, NodeID: said.Witness, Seed: binary.NativeEndian.Uint64(seed[:]),
+	v := &voter{r: r, options: optionsOf(desc), peers: map[uint8]*peer{}, volumes: map[uint16]*volume{}, replies: map[uint64]func(replication.Reply){}}
+	v.core = replication.New(replication.Config{Name: desc.Name, NodeID: desc.Witness, Seed: binary.NativeEndian.Uint64(seed[:]),
 		Options: v.options, Depth: 1, KeepsVotes: true, OnlyVotes: true})
-	v.life, v.end = context.WithCancel(context.Background())
+	v.ctx, v.cancel = context.WithCancel(context.Background())
 	v.timer = time.AfterFunc(time.Hour, func() {
 		v.resume(func() {
 			v.timerAt = 0
@@ -82,7 +82,7 @@ func (v *voter) resume(f func()) {
 
 // stop ends the links, and returns when no vote is being written.
 func (v *voter) stop() {
-	v.end()
+	v.cancel()
 	v.timer.Stop()
 	for _, p := range v.peers {
 		if p.session != nil {
@@ -114,7 +114,7 @@ func (v *voter) settle() {
 		v.later = v.later[1:]
 		next()
 	}
-	v.tellServers()
+	v.sendStatus()
 	at := v.core.NextTimer()
 	for _, p := range v.peers {
 		if p.pingAt != 0 && p.pingAt <= now() {
@@ -231,7 +231,7 @@ func (v *voter) connect(c *session) {
 		old.abort()
 	}
 	// The options are set only now. Later changes come in DRBD's packets.
-	v.command(replication.Command{Kind: replication.CmdNetOpts, Peer: c.id.Node, Net: netOf(c.said)}, nil)
+	v.command(replication.Command{Kind: replication.CmdNetOpts, Peer: c.id.Node, Net: netOf(c.desc)}, nil)
 	v.command(replication.Command{Kind: replication.CmdConnect, Peer: c.id.Node}, nil)
 	p.session = c
 	v.r.publish()

@@ -37,18 +37,18 @@ type Config struct {
 // A Witness serves the sites of one folder.
 type Witness struct {
 	Config
-	lock     *os.File
-	lobby    lobby
-	tasks    sync.WaitGroup
-	strayLog zerolog.Logger // For what anybody can cause.
+	lock       *os.File
+	admission  admissionQueue
+	tasks      sync.WaitGroup
+	sampledLog zerolog.Logger // For what anybody can cause.
 
 	folderTrouble atomic.Value // The string that FolderTrouble returns.
-	audience      atomic.Pointer[audience]
+	notifyConfig  atomic.Pointer[notifyConfig]
 
 	stopAdmin func() // It closes the socket for commands.
 
-	life context.Context
-	end  context.CancelFunc
+	ctx    context.Context
+	cancel context.CancelFunc
 
 	reloading chan struct{} // It holds an element while the sites are read.
 	loaded    fs.FileInfo   // Of the file of the sites, when it was last read.
@@ -66,10 +66,10 @@ func Open(c Config) (*Witness, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	w := &Witness{Config: c, lock: lock, reloading: make(chan struct{}, 1), sites: map[link.Number]*site{}, lobby: lobby{seats: lobbySeats(), parties: map[partyKey]*party{}},
-		strayLog: c.Log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})}
-	w.life, w.end = context.WithCancel(context.Background())
-	w.audience.Store(&audience{})
+	w := &Witness{Config: c, lock: lock, reloading: make(chan struct{}, 1), sites: map[link.Number]*site{}, admission: admissionQueue{limit: admissionLimit(), groups: map[groupKey]*callerGroup{}},
+		sampledLog: c.Log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})}
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.notifyConfig.Store(&notifyConfig{})
 	w.stopAdmin = w.serveAdmin()
 	if err := w.reload(); err != nil {
 		w.Close()
@@ -78,8 +78,8 @@ func Open(c Config) (*Witness, error) {
 	return w, nil
 }
 
-// lobbySeats leaves most descriptors to the links.
-func lobbySeats() int {
+// admissionLimit leaves most descriptors to the links.
+func admissionLimit() int {
 	limit := unix.Rlimit{Cur: 1024}
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // Without an answer, the usual limit is assumed.
 	return int(min(1024, limit.Cur/4+1))
@@ -87,7 +87,7 @@ func lobbySeats() int {
 
 // Close ends all links, and gives the folder up. Serve must have returned.
 func (w *Witness) Close() {
-	w.end()
+	w.cancel()
 	w.stopAdmin()
 	w.tasks.Wait()
 	for _, s := range w.allSites() {
@@ -105,10 +105,10 @@ func (w *Witness) Serve(ctx context.Context, ln net.Listener) {
 	for ctx.Err() == nil {
 		c, err := ln.Accept()
 		if err == nil {
-			seat := w.lobby.enter(c)
+			seat := w.admission.enter(c)
 			w.tasks.Go(func() { w.answer(seat, nil) })
 		} else if ctx.Err() == nil {
-			w.strayLog.Error().Err(err).Msg("a caller cannot be accepted. Raise the limit on open files, of which each resource needs two")
+			w.sampledLog.Error().Err(err).Msg("a caller cannot be accepted. Raise the limit on open files, of which each resource needs two")
 			_ = pause.For(ctx, 100*time.Millisecond)
 		}
 	}
@@ -116,7 +116,7 @@ func (w *Witness) Serve(ctx context.Context, ln net.Listener) {
 
 // watch follows the commands that change the sites, and has the sites dial their servers.
 func (w *Witness) watch() {
-	for pause.For(w.life, time.Second) == nil {
+	for pause.For(w.ctx, time.Second) == nil {
 		w.reloadOrComplain()
 		for _, s := range w.allSites() {
 			s.callServers()
@@ -138,7 +138,7 @@ func (w *Witness) site(n link.Number) *site {
 
 func (w *Witness) reloadOrComplain() {
 	if err := w.reload(); err != nil {
-		w.strayLog.Error().Err(err).Msg("the witness goes on with the sites that it knows, and could not start again")
+		w.sampledLog.Error().Err(err).Msg("the witness goes on with the sites that it knows, and could not start again")
 	}
 }
 
@@ -196,9 +196,9 @@ func (w *Witness) drop(s *site, isLost bool) {
 // answer serves a connection until it ends, whichever end has dialed. linked is nil, or is told when a link is up.
 func (w *Witness) answer(c *caller, linked func(link.ID)) {
 	defer c.conn.Close()
-	defer w.lobby.leave(c)
-	defer context.AfterFunc(w.life, func() { _ = c.conn.Close() })()
-	_ = c.conn.SetDeadline(time.Now().Add(link.Patience)) // It fails only for a closed socket.
+	defer w.admission.leave(c)
+	defer context.AfterFunc(w.ctx, func() { _ = c.conn.Close() })()
+	_ = c.conn.SetDeadline(time.Now().Add(link.HandshakeTimeout)) // It fails only for a closed socket.
 	id, err := link.ReadID(c.conn)
 	if err != nil {
 		return
@@ -209,14 +209,14 @@ func (w *Witness) answer(c *caller, linked func(link.ID)) {
 		s = w.site(id.Site)
 	}
 	if s == nil {
-		w.strayLog.Warn().Stringer("from", sourceOf(c.conn)).Msg("a caller has a token that this witness does not know")
-		link.TurnAway(c.conn)
+		w.sampledLog.Warn().Stringer("from", sourceOf(c.conn)).Msg("a caller has a token that this witness does not know")
+		link.Reject(c.conn)
 		return
 	}
-	w.lobby.promote(c)
-	if secure, err := link.Admit(c.conn, s.token.Key(id.Resource, id.Node)); err == nil {
+	w.admission.promote(c)
+	if secure, err := link.AuthenticateCaller(c.conn, s.token.Key(id.Resource, id.Node)); err == nil {
 		s.serve(newSession(id, c.conn, secure), func() {
-			w.lobby.leave(c)
+			w.admission.leave(c)
 			if linked != nil {
 				linked(id)
 			}

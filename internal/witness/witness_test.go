@@ -142,9 +142,9 @@ func TestWitnessFollowsItsServers(t *testing.T) {
 	r := newRig(t, Config{})
 	token := must(r.Folder.Token("shop"))
 	keys := token.NewKeys(0, 1, 3)
-	shape := func(c net.Conn, said *link.Resource, volumes int, peers ...uint8) {
+	shape := func(c net.Conn, desc *link.Resource, volumes int, peers ...uint8) {
 		t.Helper()
-		c.Write(link.MessageFrame(said))
+		c.Write(link.MessageFrame(desc))
 		isAlive(t, c)
 		r.inside(keys[0], func(v *voter) {
 			if has := slices.Sorted(maps.Keys(v.peers)); len(v.volumes) != volumes || !slices.Equal(has, peers) {
@@ -201,35 +201,35 @@ func TestWhatEndsALink(t *testing.T) {
 func TestServerThatReadsNothingLosesItsLink(t *testing.T) {
 	ours, theirs := net.Pipe()
 	c := newSession(link.ID{}, ours, ours)
-	for range mostUnsent {
+	for range maxUnsent {
 		c.send(wire.Control, &wire.Packet{Code: wire.PPingAck})
 	}
-	if _, err := theirs.Read(make([]byte, 1)); err != io.EOF || len(c.unsent) > mostUnsent+100 {
+	if _, err := theirs.Read(make([]byte, 1)); err != io.EOF || len(c.unsent) > maxUnsent+100 {
 		t.Errorf("%d bytes wait, and the server reads: %v", len(c.unsent), err)
 	}
 }
 
 func TestStrangersPushOutOnlyEachOther(t *testing.T) {
-	const seats = 8
-	r := newRig(t, Config{}, func(w *Witness) { w.lobby.seats = seats })
+	const limit = 8
+	r := newRig(t, Config{}, func(w *Witness) { w.admission.limit = limit })
 	token := must(r.Folder.Token("shop"))
 	kept := r.link(token.NewKeys(0)[0], demo(0))
 	isAlive(t, kept)
 	before := filesIn(string(r.Folder))
 
 	// This server has proved its key, and is slow with its hello.
-	slow := must(link.Introduce(r.dial(), token.NewKeys(0)[0]))
+	slow := must(link.AuthenticateToWitness(r.dial(), token.NewKeys(0)[0]))
 	var strangers []net.Conn
-	for i := range 10 * seats {
+	for i := range 10 * limit {
 		c := r.dial()
 		c.Write([]byte([]string{"", "urbdw", "urbdwit1" + strings.Repeat("x", 17)}[i%3]))
 		strangers = append(strangers, c)
 	}
-	for _, c := range strangers[:len(strangers)-seats] {
+	for _, c := range strangers[:len(strangers)-limit] {
 		awaitEnd(t, c)
 	}
 	var answer link.Welcome
-	slow.Write(link.MessageFrame(link.Hello{Wish: link.WishCheck}))
+	slow.Write(link.MessageFrame(link.Hello{Intent: link.IntentCheck}))
 	if err := errors.Join(link.ReadMessage(slow, &answer), link.Check(t.Context(), r.address, token)); err != nil {
 		t.Errorf("a server among strangers: %v", err)
 	}
@@ -256,7 +256,7 @@ func (c *fromAddress) Close() error {
 }
 
 func TestLobbyCountsANetworkOfIPv6AsOne(t *testing.T) {
-	l := lobby{seats: 4, parties: map[partyKey]*party{}}
+	l := admissionQueue{limit: 4, groups: map[groupKey]*callerGroup{}}
 	first := &fromAddress{address: "192.0.2.1"}
 	seat := l.enter(first)
 	for i := range 100 {
@@ -267,8 +267,8 @@ func TestLobbyCountsANetworkOfIPv6AsOne(t *testing.T) {
 	}
 	l.leave(seat)
 	l.leave(seat)
-	if len(l.callers) != 3 || len(l.parties) != 1 {
-		t.Errorf("%d callers in %d parties are left", len(l.callers), len(l.parties))
+	if len(l.callers) != 3 || len(l.groups) != 1 {
+		t.Errorf("%d callers in %d parties are left", len(l.callers), len(l.groups))
 	}
 }
 
@@ -277,8 +277,8 @@ func TestSiteThatFloodsWaitsAlone(t *testing.T) {
 	loud, quiet := must(r.Folder.Token("loud")), must(r.Folder.Token("quiet"))
 	r.link(loud.NewKeys(0)[0], demo(0))
 	s := r.site(loud.Site())
-	go s.pay(3600 * packetsPerVolume * DefaultSiteLimit)
-	eventually(t, "the debt", s.isInDebt)
+	go s.throttle(3600 * packetsPerVolume * DefaultSiteLimit)
+	eventually(t, "the debt", s.isThrottled)
 	if _, err := tryLink(r.dial(), loud.NewKeys(0)[0], demo(0)); err == nil {
 		t.Error("the site has got another link")
 	}
@@ -291,23 +291,23 @@ func TestWitnessCallsBack(t *testing.T) {
 	keys := must(r.Folder.Token("shop")).NewKeys(0, 1)
 	ln := must(net.Listen("tcp", "127.0.0.1:0")).(*net.TCPListener)
 	defer ln.Close()
-	said, elsewhere := demo(0), demo(0)
-	said.Address = ln.Addr().(*net.TCPAddr).AddrPort()
-	elsewhere.Address = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), said.Address.Port())
+	desc, elsewhere := demo(0), demo(0)
+	desc.Address = ln.Addr().(*net.TCPAddr).AddrPort()
+	elsewhere.Address = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), desc.Address.Port())
 	r.link(keys[1], elsewhere)
-	r.link(keys[0], said)
+	r.link(keys[0], desc)
 	r.stop()
 
 	r = newRig(t, r.Config)
-	if dialed := r.site(keys[0].Site).resource(keys[0].Resource).outlook.Load().absent; !slices.Equal(dialed, []string{ln.Addr().String()}) {
+	if dialed := r.site(keys[0].Site).resource(keys[0].Resource).linkSummary.Load().absent; !slices.Equal(dialed, []string{ln.Addr().String()}) {
 		t.Errorf("the witness dials %v", dialed)
 	}
-	ln.SetDeadline(time.Now().Add(patience))
+	ln.SetDeadline(time.Now().Add(timeout))
 	c := must(ln.Accept())
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(timeout))
 	if opening := must(io.ReadAll(io.LimitReader(c, 8))); string(opening) != link.CallMagic {
 		t.Fatalf("the call begins with %q", opening)
 	}
-	isAlive(t, must(tryLink(c, keys[0], said)))
+	isAlive(t, must(tryLink(c, keys[0], desc)))
 }

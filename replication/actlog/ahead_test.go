@@ -13,7 +13,7 @@ import (
 func writeAtRandom(t *testing.T, slots, extents, writes int, ahead bool) Ticket {
 	l, area, dice := New(slots, DefaultRing), make([]byte, DefaultRing.Blocks()*BlockSize), rand.New(rand.NewPCG(3, 6))
 	for at := 0; at < len(area); at += BlockSize {
-		Tally{}.EncodeInitialised(area[at:])
+		Seq{}.EncodeInitialised(area[at:])
 	}
 	block := make([]byte, BlockSize)
 	for i := range writes {

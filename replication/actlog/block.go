@@ -39,7 +39,7 @@ const (
 	offUpdates      = 14
 	offContextSize  = 16
 	offContextStart = 18
-	offTally        = 20 // DRBD reserves these 16 bytes.
+	offSeq          = 20 // DRBD reserves these 16 bytes.
 	offUpdateSlot   = 36
 	offUpdateExtent = offUpdateSlot + 2*MaxUpdates
 	offContext      = offUpdateExtent + 4*MaxUpdates

@@ -33,7 +33,7 @@ func commit(l *Log, area []byte) {
 func emptyRing(r Ring) []byte {
 	area := make([]byte, r.Blocks()*BlockSize)
 	for i := range r.Blocks() {
-		Tally{}.EncodeInitialised(area[i*BlockSize:][:BlockSize])
+		Seq{}.EncodeInitialised(area[i*BlockSize:][:BlockSize])
 	}
 	return area
 }
@@ -121,7 +121,7 @@ func TestKernelChecksums(t *testing.T) {
 
 func TestInitialisedBlock(t *testing.T) {
 	b := bytes.Repeat([]byte{0xa5}, BlockSize)
-	Tally{}.EncodeInitialised(b)
+	Seq{}.EncodeInitialised(b)
 	if crc := binary.BigEndian.Uint32(b[offCRC:]); crc != 0x709cc651 {
 		t.Errorf("checksum %#x", crc)
 	}

@@ -63,7 +63,7 @@ type Log struct {
 	window   int    // al_tr_cycle: first slot of the next context
 	durable  Ticket // transactions committed
 	flushed  Ticket // The writes that had ended before this transaction was prepared are stable.
-	tally    Tally
+	seq      Seq
 }
 
 // New returns an empty log with the given number of slots (option al-extents). Its first transaction has the number
@@ -137,19 +137,19 @@ func (l *Log) Begin(first, last unit.Extent) (State, Ticket) {
 // roomFor reports whether each of the extents first..last is in the log or can be added by the next transaction. An
 // idle slot that holds one of these extents does not count as available.
 func (l *Log) roomFor(first, last unit.Extent) bool {
-	missing, kept := 0, 0
+	missing, idleHits := 0, 0
 	for e := first; ; e++ {
 		switch i := l.find(e); {
 		case i == none:
 			missing++
 		case l.slots[i].refs == 0 && !l.slots[i].changing():
-			kept++
+			idleHits++
 		}
 		if e == last {
 			break
 		}
 	}
-	return missing == 0 || missing <= MaxUpdates-l.npend && missing <= len(l.free)+l.idle.len(l.slots, missing+kept)-kept
+	return missing == 0 || missing <= MaxUpdates-l.npend && missing <= len(l.free)+l.idle.len(l.slots, missing+idleHits)-idleHits
 }
 
 // take takes a reference on each of the extents first..last that is already in the log. If missing is true, it

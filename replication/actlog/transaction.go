@@ -88,7 +88,7 @@ func (l *Log) encode(b []byte) {
 	be.PutUint16(b[offUpdates:], uint16(l.nwrit))
 	be.PutUint16(b[offContextSize:], uint16(len(l.slots)))
 	be.PutUint16(b[offContextStart:], uint16(l.window))
-	l.tally.put(b)
+	l.seq.put(b)
 	for n := range l.nwrit {
 		i := l.writing[l.nwrit-1-n]
 		be.PutUint16(b[offUpdateSlot+2*n:], i)

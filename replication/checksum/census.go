@@ -14,7 +14,7 @@ type summary struct {
 	isStale        bool // Its stored index may miss changes, so all its pages are hints when that is read.
 }
 
-func (s *summary) isUnlearnt() bool { return s.lacking > 0 || s.hinted > 0 }
+func (s *summary) needsBackfill() bool { return s.lacking > 0 || s.hinted > 0 }
 
 type census struct {
 	summaries []summary
@@ -43,7 +43,7 @@ func (g *Guard) recount(r *region) {
 
 func (g *Guard) setCounts(region uint64, c counts) {
 	s := &g.summaries[region]
-	wasLearnt := s.isSeen && !s.isUnlearnt()
+	wasBackfilled := s.isSeen && !s.needsBackfill()
 	g.total.known += c.known - uint64(s.known)
 	g.total.lacking += c.lacking - uint64(s.lacking)
 	g.total.hinted += c.hinted - uint64(s.hinted)
@@ -51,8 +51,8 @@ func (g *Guard) setCounts(region uint64, c counts) {
 	for g.surveyed < uint64(len(g.summaries)) && g.summaries[g.surveyed].isSeen {
 		g.surveyed++
 	}
-	if wasLearnt && s.isUnlearnt() {
-		g.host.Unlearnt()
+	if wasBackfilled && s.needsBackfill() {
+		g.host.NeedsBackfill()
 	}
 }
 
@@ -63,9 +63,9 @@ func (g *Guard) survey(r *region) Result {
 	}
 	g.recount(r)
 	next := r.number + 1
-	for next < uint64(len(g.summaries)) && g.summaries[next].isSeen && !g.summaries[next].isUnlearnt() && !g.summaries[next].isStale {
+	for next < uint64(len(g.summaries)) && g.summaries[next].isSeen && !g.summaries[next].needsBackfill() && !g.summaries[next].isStale {
 		next++
 	}
-	pages := r.unlearnt()
+	pages := r.toBackfill()
 	return Result{Lacks: pages != 0, Pages: pages, Next: next * RegionBytes}
 }

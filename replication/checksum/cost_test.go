@@ -9,7 +9,7 @@ import (
 // attachLarge returns a slow disk of 256 GiB whose Guard has read no index.
 func attachLarge() *plainDisk {
 	a, _ := AreaBelow(256 << 30)
-	d := newPlainDisk(Plan{Area: a, Seal: 7, IsBlank: true})
+	d := newPlainDisk(Plan{Area: a, Epoch: 7, IsBlank: true})
 	d.isSlow, d.taken, d.prospect = true, -10000, inSync
 	return d
 }
@@ -100,8 +100,8 @@ func TestReadsAndWritesDoNotAllocate(t *testing.T) {
 	}
 }
 
-// BenchmarkTally times what each page costs that enters or leaves the cache.
-func BenchmarkTally(b *testing.B) {
+// BenchmarkEntryCounts times what each page costs that enters or leaves the cache.
+func BenchmarkEntryCounts(b *testing.B) {
 	for name, sums := range map[string]int{"empty": 0, "sparse": 1, "full": pageBlocks} {
 		b.Run(name, func(b *testing.B) {
 			page := make([]byte, BlockBytes)
@@ -109,13 +109,13 @@ func BenchmarkTally(b *testing.B) {
 				put(page, n, Sum(n+1))
 			}
 			for b.Loop() {
-				tallyOf(page)
+				entryCountsOf(page)
 			}
 		})
 	}
 }
 
-func TestTally(t *testing.T) {
+func TestEntryCounts(t *testing.T) {
 	dice, page := rand.New(rand.NewPCG(1, 2)), make([]byte, BlockBytes)
 	kinds := []Sum{Unknown, lacking, discarded, ofZeroes, 1, discarded - 1}
 	for round := range 200 {
@@ -127,8 +127,8 @@ func TestTally(t *testing.T) {
 		for n := range pageBlocks {
 			counts[At(page, n)]++
 		}
-		want := tally{ofData: counts[1] + counts[discarded-1], ofZeroes: counts[ofZeroes], lacking: counts[lacking], discarded: counts[discarded]}
-		if got := tallyOf(page); got != want {
+		want := entryCounts{ofData: counts[1] + counts[discarded-1], ofZeroes: counts[ofZeroes], lacking: counts[lacking], discarded: counts[discarded]}
+		if got := entryCountsOf(page); got != want {
 			t.Fatalf("round %d: the counts are %+v, want %+v", round, got, want)
 		}
 	}

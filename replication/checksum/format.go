@@ -55,7 +55,7 @@ func ceil(n, unit uint64) uint64 { return (n + unit - 1) / unit }
 // that it cannot misread, and learns the others again. It takes a label with open regions for none.
 const (
 	offHash  = 8
-	offSeal  = 16
+	offEpoch = 16
 	offPlace = 24
 	offFlags = 32
 
@@ -87,20 +87,20 @@ func beginBlock(block []byte, mark string) {
 }
 
 // endBlock binds a label or an index to an epoch and to a place.
-func endBlock(block []byte, seal, place uint64) {
-	le.PutUint64(block[offSeal:], seal)
+func endBlock(block []byte, epoch, place uint64) {
+	le.PutUint64(block[offEpoch:], epoch)
 	le.PutUint64(block[offPlace:], place)
-	le.PutUint64(block[offHash:], xxh3.Hash(block[offSeal:BlockBytes]))
+	le.PutUint64(block[offHash:], xxh3.Hash(block[offEpoch:BlockBytes]))
 }
 
 func hasMark(block []byte, mark string) bool { return string(block[:offHash]) == mark }
 
-func sealOf(block []byte) uint64 { return le.Uint64(block[offSeal:]) }
+func epochOf(block []byte) uint64 { return le.Uint64(block[offEpoch:]) }
 
 // isWhole reports whether a block is a label or an index that was written for this place, and has no flag of a later release.
 func isWhole(block []byte, mark string, place, knownFlags uint64) bool {
 	return hasMark(block, mark) && le.Uint64(block[offPlace:]) == place && le.Uint64(block[offFlags:])&^knownFlags == 0 &&
-		le.Uint64(block[offHash:]) == xxh3.Hash(block[offSeal:BlockBytes])
+		le.Uint64(block[offHash:]) == xxh3.Hash(block[offEpoch:BlockBytes])
 }
 
 func isWholeIndex(block []byte, place uint64) bool {
@@ -116,7 +116,7 @@ func (s *zoneSet) add(zone uint64) { s[zone/8] |= 1 << (zone % 8) }
 
 // Label says that a disk keeps sums.
 type Label struct {
-	Seal    uint64 // The sums count only while the superblock has the same random number.
+	Epoch   uint64 // The sums count only while the superblock has the same random number.
 	IsBlank bool   // The disk had no data when it got its sums. So a region that was never opened lacks nothing.
 	open    zoneSet
 }
@@ -134,7 +134,7 @@ func (l Label) Encode(a Area, block []byte) {
 		block[offFlags] |= flagHasOpen
 	}
 	copy(block[offOpen:], l.open[:])
-	endBlock(block, l.Seal, a.LabelAt())
+	endBlock(block, l.Epoch, a.LabelAt())
 }
 
 // DecodeLabel reads the label of an area. It returns false if the block is none.
@@ -142,7 +142,7 @@ func DecodeLabel(a Area, block []byte) (Label, bool) {
 	if !isWhole(block, labelMark, a.LabelAt(), flagIsBlank|flagHasOpen) {
 		return Label{}, false
 	}
-	return Label{Seal: sealOf(block), IsBlank: block[offFlags]&flagIsBlank != 0, open: zoneSet(block[offOpen:])}, true
+	return Label{Epoch: epochOf(block), IsBlank: block[offFlags]&flagIsBlank != 0, open: zoneSet(block[offOpen:])}, true
 }
 
 // index vouches for the pages of a region.
@@ -156,8 +156,8 @@ type index struct {
 
 func (x *index) isHinted(page int) bool { return x.hinted&(1<<page) != 0 }
 
-// unlearnt returns a bit for each page that has hints, or blocks that lack their sum.
-func (x *index) unlearnt() uint64 {
+// toBackfill returns a bit for each page that has hints, or blocks that lack their sum.
+func (x *index) toBackfill() uint64 {
 	pages := x.hinted
 	for page, n := range x.lacking {
 		if n > 0 {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // plainDisk is a Host and a Memory whose disk does each operation at once, and loses nothing.
@@ -22,12 +22,12 @@ type plainDisk struct {
 
 	isSlow    bool // Operations end in rounds.
 	queue     []*IO
-	prospect  look.Prospect // Its masks are cut to the doubt.
-	questions []look.Question
+	prospect  compare.Prospect // Its masks are cut to the doubt.
+	questions []compare.Question
 }
 
 // inSync is the prospect beside a disk that is in sync under protocol C.
-var inSync = look.Prospect{Counts: ^uint64(0), OutlastsCrash: true}
+var inSync = compare.Prospect{Counts: ^uint64(0), OutlastsCrash: true}
 
 func newPlainDisk(p Plan) *plainDisk {
 	d := &plainDisk{blocks: map[uint64][]byte{}, results: map[uint64]Result{}}
@@ -89,7 +89,7 @@ func (d *plainDisk) round() {
 	}
 }
 
-func (d *plainDisk) Prospect(doubt look.Doubt) look.Prospect {
+func (d *plainDisk) Prospect(doubt compare.Unverified) compare.Prospect {
 	p := d.prospect
 	if p.Counts, p.Final = p.Counts&doubt.Blocks, p.Final&doubt.Blocks; doubt.Asked != 0 {
 		p.Counts = 0
@@ -97,13 +97,13 @@ func (d *plainDisk) Prospect(doubt look.Doubt) look.Prospect {
 	return p
 }
 
-func (d *plainDisk) Ask(q look.Question)          { d.questions = append(d.questions, q) }
-func (d *plainDisk) ServedInDoubt(uint64, uint32) {}
+func (d *plainDisk) Ask(q compare.Question)          { d.questions = append(d.questions, q) }
+func (d *plainDisk) ServedUnverified(uint64, uint32) {}
 
 func (d *plainDisk) Finish(id uint64, r Result) { d.results[id] = r }
 func (d *plainDisk) Mismatch(uint64)            {}
 func (d *plainDisk) FlushFailed()               {}
-func (d *plainDisk) Unlearnt()                  {}
+func (d *plainDisk) NeedsBackfill()             {}
 func (d *plainDisk) Now() int64                 { return d.now }
 func (d *plainDisk) Give([]byte)                { d.taken-- }
 func (d *plainDisk) Surplus() int               { return 0 }
@@ -133,7 +133,7 @@ func testPlan(t *testing.T) Plan {
 	if !ok {
 		t.Fatal("no area")
 	}
-	return Plan{Area: a, Seal: 7, IsBlank: true, IsNew: true}
+	return Plan{Area: a, Epoch: 7, IsBlank: true, IsNew: true}
 }
 
 func TestSumsOutlastEvictionsAndAnAttach(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // This file asks the other disks about the unverified blocks that a read has brought (rule 8).
@@ -32,13 +32,13 @@ type inquiry struct {
 	isBegun bool
 	left    blocks // These have not had their turn.
 	singles blocks // These have a turn each, because a question about all of them has brought nothing.
-	look.Doubt
-	question look.Question
+	compare.Unverified
+	question compare.Question
 	theirs   Opinion // What the node of the question has said. The bits are those of the Doubt.
 	hash     uint64
 
 	agreed, outvoted, taken uint64 // These are settled, and their pages do not say so yet.
-	sums                    *[look.QuestionBlocks]Sum
+	sums                    *[compare.QuestionBlocks]Sum
 	differing               uint64 // A disk in sync has another copy of these.
 	isReplacing             bool   // The first of taken is being written.
 
@@ -56,7 +56,7 @@ func (q *inquiry) each(mask uint64) iter.Seq2[uint64, uint64] {
 
 // maskOf returns the bits of a range, if bit 0 stands for the block first.
 func maskOf(b blocks, first uint64) uint64 {
-	if b = b.within(blocks{first, first + look.QuestionBlocks}); b.isEmpty() {
+	if b = b.within(blocks{first, first + compare.QuestionBlocks}); b.isEmpty() {
 		return 0
 	}
 	return firstBits(b.end-b.first) << (b.first - first)
@@ -68,10 +68,10 @@ func hullOf(mask, first uint64) blocks {
 }
 
 // doubtIn returns those of the first 64 blocks of a range that are unverified.
-func (o *op) doubtIn(b blocks) look.Doubt {
-	d := look.Doubt{First: b.first}
-	for block := b.first; block < min(b.end, b.first+look.QuestionBlocks); block++ {
-		if o.judge(block, o.brought(block)) == isInDoubt {
+func (o *op) doubtIn(b blocks) compare.Unverified {
+	d := compare.Unverified{First: b.first}
+	for block := b.first; block < min(b.end, b.first+compare.QuestionBlocks); block++ {
+		if o.judge(block, o.brought(block)) == isUnverified {
 			d.Blocks |= 1 << (block - b.first)
 		}
 	}
@@ -81,9 +81,9 @@ func (o *op) doubtIn(b blocks) look.Doubt {
 // isWorthAnotherRead reports whether a Read with doubts has to begin again, and be watched.
 func (g *Guard) isWorthAnotherRead(o *op) bool {
 	if o.isWatched {
-		return o.doubts.overlaps(o.spoiled) && o.reads+1 < mostReads && !o.cannotLearn
+		return o.doubts.overlaps(o.spoiled) && o.reads+1 < mostReads && !o.cannotBackfill
 	}
-	for b := o.doubts; !b.isEmpty(); b.first += look.QuestionBlocks {
+	for b := o.doubts; !b.isEmpty(); b.first += compare.QuestionBlocks {
 		if d := o.doubtIn(b); d.Blocks != 0 && g.host.Prospect(d).Counts != 0 {
 			return true
 		}
@@ -109,11 +109,11 @@ func (g *Guard) inquire(o *op) (isWaiting, hasEnded bool) {
 		if q.left.isEmpty() {
 			break
 		}
-		turn := blocks{q.left.first, q.left.first + look.QuestionBlocks}
+		turn := blocks{q.left.first, q.left.first + compare.QuestionBlocks}
 		if q.singles.has(turn.first) {
 			turn = oneBlock(turn.first)
 		}
-		q.Doubt, q.question, q.differing = o.doubtIn(turn.within(q.left)), look.Question{}, 0
+		q.Unverified, q.question, q.differing = o.doubtIn(turn.within(q.left)), compare.Question{}, 0
 		q.left.first = turn.end
 	}
 	return false, true
@@ -133,7 +133,7 @@ func (g *Guard) noteSettled(o *op) {
 		if g.plan.IsBlank && !p.isSure(block) && !isZero(data) {
 			g.noteLostIndex(p.region)
 		}
-		g.learn(p, block, data)
+		g.backfill(p, block, data)
 	}
 	for block := range q.each(q.outvoted &^ spoiled) {
 		g.setSum(o.pageOf(block), block, q.sums[block-q.First])
@@ -154,9 +154,9 @@ func (g *Guard) askNext(o *op) bool {
 		g.ask(o)
 		return true
 	}
-	next := g.host.Prospect(q.Doubt)
+	next := g.host.Prospect(q.Unverified)
 	if next.Counts != 0 {
-		q.question = look.Question{Prospect: next, First: q.First}
+		q.question = compare.Question{Prospect: next, First: q.First}
 		q.Asked |= 1 << next.Node
 		g.ask(o)
 		return true
@@ -165,7 +165,7 @@ func (g *Guard) askNext(o *op) bool {
 		p := o.pageOf(block)
 		switch isDisputed := q.differing&bit != 0; {
 		case next.Final&bit != 0 && !isDisputed:
-			g.learn(p, block, o.brought(block))
+			g.backfill(p, block, o.brought(block))
 			continue
 		case isDisputed || p.sumOf(block).isMark() && p.sumOf(block).judge(o.brought(block), true) != isEmpty: // A hint stays as evidence for a disk that is away.
 			g.setSum(p, block, lacking)
@@ -179,7 +179,7 @@ func (g *Guard) askNext(o *op) bool {
 
 func (g *Guard) ask(o *op) {
 	g.lastQuestion++
-	o.inquiry.question.ID = g.plan.Seal ^ g.lastQuestion
+	o.inquiry.question.ID = g.plan.Epoch ^ g.lastQuestion
 	o.pending++
 	g.asking = append(g.asking, o)
 	g.host.Ask(o.inquiry.question)
@@ -229,13 +229,13 @@ func (o *op) hearOpinion(asked blocks, opinion []byte) {
 	q := &o.inquiry
 	q.hash, q.theirs = decodeOpinion(opinion)
 	q.theirs.Vouched <<= asked.first - q.First
-	q.theirs.Rotten <<= asked.first - q.First
+	q.theirs.Corrupt <<= asked.first - q.First
 	var ours xxh3.Hasher
 	for block := asked.first; block < asked.end; block++ {
 		_, _ = ours.Write(o.brought(block)) // It cannot fail.
 	}
 	if q.question.WantsData = ours.Sum64() != q.hash; !q.question.WantsData {
-		q.agreed = q.question.Counts &^ q.theirs.Rotten
+		q.agreed = q.question.Counts &^ q.theirs.Corrupt
 		q.Blocks &^= q.agreed
 	}
 }
@@ -243,7 +243,7 @@ func (o *op) hearOpinion(asked blocks, opinion []byte) {
 // compare goes by the table at the top of this file.
 func (o *op) compare(asked blocks, data []byte) {
 	q := &o.inquiry
-	for block, bit := range q.each(q.question.Counts &^ q.theirs.Rotten &^ maskOf(o.spoiled, q.First)) {
+	for block, bit := range q.each(q.question.Counts &^ q.theirs.Corrupt &^ maskOf(o.spoiled, q.First)) {
 		theirs := data[(block-asked.first)*BlockBytes:][:BlockBytes]
 		isBetter := q.theirs.Vouched&bit != 0 || o.judge(block, theirs) == isVouched
 		switch {
@@ -254,7 +254,7 @@ func (o *op) compare(asked blocks, data []byte) {
 			o.bring(block, theirs)
 		case isBetter:
 			if q.outvoted |= bit; q.sums == nil {
-				q.sums = new([look.QuestionBlocks]Sum)
+				q.sums = new([compare.QuestionBlocks]Sum)
 			}
 			q.sums[block-q.First] = Of(theirs).unlessMark()
 		case !q.question.IsTarget:

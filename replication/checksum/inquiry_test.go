@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 func blockOf(b byte) []byte { return bytes.Repeat([]byte{b}, BlockBytes) }
@@ -12,7 +12,7 @@ func blockOf(b byte) []byte { return bytes.Repeat([]byte{b}, BlockBytes) }
 // doubtBesideTarget returns a disk whose given blocks have ones, and lack their sums.
 func doubtBesideTarget(t *testing.T, blocks ...uint64) *plainDisk {
 	d := newPlainDisk(testPlan(t))
-	d.prospect = look.Prospect{Counts: ^uint64(0), IsTarget: true}
+	d.prospect = compare.Prospect{Counts: ^uint64(0), IsTarget: true}
 	for _, n := range blocks {
 		d.do(t, Write, n*BlockBytes, blockOf(1))
 		d.do(t, Forget, n*BlockBytes, blockOf(0))
@@ -30,12 +30,12 @@ func (d *plainDisk) answer(data []byte) {
 }
 
 func TestAnAnswerCountsOnlyForItsOwnBlocks(t *testing.T) {
-	d := doubtBesideTarget(t, 0, look.QuestionBlocks)
-	mem := make([]byte, (look.QuestionBlocks+1)*BlockBytes)
+	d := doubtBesideTarget(t, 0, compare.QuestionBlocks)
+	mem := make([]byte, (compare.QuestionBlocks+1)*BlockBytes)
 	d.g.Start(&Request{ID: 2, Kind: Read, Bytes: uint32(len(mem)), Mem: mem})
 	d.do(t, Write, 0, blockOf(3))
 	d.answer(blockOf(2))
-	if q := d.questions[len(d.questions)-1]; q.First != look.QuestionBlocks || q.WantsData {
+	if q := d.questions[len(d.questions)-1]; q.First != compare.QuestionBlocks || q.WantsData {
 		t.Fatalf("block 0 was written during its question, and the next one is %+v", q)
 	}
 }

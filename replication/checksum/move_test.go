@@ -5,11 +5,11 @@ import "testing"
 func TestAShrunkDiskKeepsNoSumsBeyondItsEnd(t *testing.T) {
 	large, _ := AreaBelow(64 << 20)
 	small, _ := AreaBelow(34 << 20)
-	p := Plan{Area: large, Seal: 1, IsBlank: true, IsNew: true}
+	p := Plan{Area: large, Epoch: 1, IsBlank: true, IsNew: true}
 	d := newPlainDisk(p)
 	move := func(to Area) {
 		d.g.Settle(func() {})
-		next, label := Plan{Area: to, Seal: p.Seal + 1}, blockOf(0)
+		next, label := Plan{Area: to, Epoch: p.Epoch + 1}, blockOf(0)
 		if err := MoveStored(p, next, d); err != nil {
 			t.Fatal(err)
 		}
@@ -20,7 +20,7 @@ func TestAShrunkDiskKeepsNoSumsBeyondItsEnd(t *testing.T) {
 	}
 	d.g.Start(&Request{Kind: WriteZeroes, Bytes: 48 << 20})
 	move(small)
-	if r := d.do(t, Relearn, small.Start-BlockBytes, nil); r != (Result{}) {
+	if r := d.do(t, BackfillPage, small.Start-BlockBytes, nil); r != (Result{}) {
 		t.Fatalf("the last page is not learnt: %+v", r)
 	}
 	move(large)

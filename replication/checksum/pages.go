@@ -52,12 +52,12 @@ func (g *Guard) loaded(s *slot, errno int32) {
 // takeIndex takes an index from the disk. Without one that counts, all pages of the region are hints.
 func (g *Guard) takeIndex(r *region, errno int32) {
 	pages, isStale := g.plan.pagesOf(r.number), g.summaries[r.number].isStale
-	seal := g.planOf(placeOf(r.number, isIndex)).Seal
-	isWhole, hasSeal := errno == 0 && isWholeIndex(r.mem, r.io.Off), sealOf(r.mem) == seal
+	epoch := g.planOf(placeOf(r.number, isIndex)).Epoch
+	isWhole, hasEpoch := errno == 0 && isWholeIndex(r.mem, r.io.Off), epochOf(r.mem) == epoch
 	// Only zeroes prove that there is no index. Anything else may be misread, and takes room on a thin disk already.
 	r.state, r.isVoid = ready, errno == 0 && isZero(r.mem)
 	switch {
-	case isWhole && hasSeal:
+	case isWhole && hasEpoch:
 		r.decode(r.mem, pages)
 	case isWhole, r.isVoid: // The region has not changed under this epoch.
 		if !g.plan.IsBlank {
@@ -65,7 +65,7 @@ func (g *Guard) takeIndex(r *region, errno int32) {
 		}
 	case isStale || errno == 0 && hasMark(r.mem, voidMark): // It was open at a crash.
 		r.hinted = pages
-	case errno != 0 || hasSeal:
+	case errno != 0 || hasEpoch:
 		g.damaged++
 		g.hint(r, pages)
 	default:
@@ -97,7 +97,7 @@ func (g *Guard) countPage(p *slot) {
 	if blocks := g.plan.Start/BlockBytes - p.blocks().first; blocks < pageBlocks {
 		clear(p.mem[blocks*SumBytes:]) // The disk may have been larger.
 	}
-	known, lacks, t := r.known[p.page], r.lacking[p.page], tallyOf(p.mem)
+	known, lacks, t := r.known[p.page], r.lacking[p.page], entryCountsOf(p.mem)
 	r.known[p.page], r.lacking[p.page] = t.ofData, t.lacking
 	if !r.isHinted(p.page) && (known != r.known[p.page] || lacks != r.lacking[p.page]) { // Release 0.5 counts the sums of zeroes too.
 		g.recount(r)
@@ -147,14 +147,14 @@ func (g *Guard) setSum(p *slot, block uint64, sum Sum) {
 		p.isDirty = true
 		g.noteChange(r)
 	}
-	if sum == lacking && !g.summaries[r.number].isUnlearnt() {
+	if sum == lacking && !g.summaries[r.number].needsBackfill() {
 		g.recount(r)
 	}
 }
 
-// learn gives a block the sure entry of the data that were read from it.
-func (g *Guard) learn(p *slot, block uint64, data []byte) {
-	g.setSum(p, block, p.sumOf(block).learnt(data))
+// backfill gives a block the sure entry of the data that were read from it.
+func (g *Guard) backfill(p *slot, block uint64, data []byte) {
+	g.setSum(p, block, p.sumOf(block).backfilled(data))
 }
 
 func (x *index) count(page int, sum Sum, more int) {
@@ -209,7 +209,7 @@ func (g *Guard) writePage(p *slot) {
 
 // plainSums returns the number that an index has for a page at offPlain.
 func plainSums(page []byte) uint16 {
-	t := tallyOf(page)
+	t := entryCountsOf(page)
 	if t.lacking > 0 || t.discarded > 0 {
 		return 0
 	}

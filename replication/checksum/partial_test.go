@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 func sectorOf(b byte) []byte { return bytes.Repeat([]byte{b}, sectorBytes) }
 
 // twoBlocks returns a disk whose first two blocks have sums.
-func twoBlocks(t *testing.T, beside look.Prospect) *plainDisk {
+func twoBlocks(t *testing.T, beside compare.Prospect) *plainDisk {
 	d := newPlainDisk(testPlan(t))
 	d.prospect = beside
 	d.do(t, Write, 0, bytes.Repeat([]byte{1}, 2*BlockBytes))
@@ -19,9 +19,9 @@ func twoBlocks(t *testing.T, beside look.Prospect) *plainDisk {
 
 func TestAWriteOfAPartGivesASum(t *testing.T) {
 	for name, c := range map[string]struct {
-		beside look.Prospect
+		beside compare.Prospect
 		waits  int
-	}{"in sync": {inSync, 1}, "alone": {look.Prospect{}, 2}} {
+	}{"in sync": {inSync, 1}, "alone": {compare.Prospect{}, 2}} {
 		d := twoBlocks(t, c.beside)
 		d.isSlow = true
 		if waits := d.waits(Write, 7*sectorBytes); waits != c.waits {
@@ -37,16 +37,16 @@ func TestAWriteOfAPartGivesASum(t *testing.T) {
 	}
 }
 
-func TestAWriteOfAPartHidesNoRot(t *testing.T) {
+func TestAWriteOfAPartHidesNoCorruption(t *testing.T) {
 	for name, c := range map[string]struct {
-		beside  look.Prospect
+		beside  compare.Prospect
 		isFound bool
 		want    Result
 	}{
 		"in sync":            {inSync, false, Result{Lacks: true}},
 		"in sync, and found": {inSync, true, Result{Errno: ErrnoMismatch}},
-		"alone":              {look.Prospect{}, false, Result{Errno: ErrnoMismatch}},
-		"beside a target":    {look.Prospect{Counts: 1, IsTarget: true}, false, Result{Errno: ErrnoMismatch}},
+		"alone":              {compare.Prospect{}, false, Result{Errno: ErrnoMismatch}},
+		"beside a target":    {compare.Prospect{Counts: 1, IsTarget: true}, false, Result{Errno: ErrnoMismatch}},
 	} {
 		d := twoBlocks(t, c.beside)
 		if d.blocks[3*sectorBytes][9]++; c.isFound {
@@ -73,8 +73,8 @@ func TestAMismatchThatHasPassedTaintsNothing(t *testing.T) {
 	}
 }
 
-func TestRotEndsWhenEachSectorIsWritten(t *testing.T) {
-	d := twoBlocks(t, look.Prospect{})
+func TestCorruptionEndsWhenEachSectorIsWritten(t *testing.T) {
+	d := twoBlocks(t, compare.Prospect{})
 	d.blocks[3*sectorBytes][9]++
 	for sector := range uint64(8) {
 		d.do(t, Write, sector*sectorBytes, sectorOf(2))
@@ -85,7 +85,7 @@ func TestRotEndsWhenEachSectorIsWritten(t *testing.T) {
 }
 
 func TestTwoWritesOfPartsAtOnceGiveNoSum(t *testing.T) {
-	d := twoBlocks(t, look.Prospect{})
+	d := twoBlocks(t, compare.Prospect{})
 	d.isSlow = true
 	d.g.Start(&Request{ID: 2, Kind: Write, Bytes: sectorBytes, Mem: sectorOf(2)})
 	d.g.Start(&Request{ID: 3, Kind: Write, Off: sectorBytes, Bytes: sectorBytes, Mem: sectorOf(3)})

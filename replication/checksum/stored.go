@@ -7,7 +7,7 @@ package checksum
 func (p *Plan) StoredPage(off uint64, read func(block []byte, at uint64) bool) []byte {
 	region, page := off/RegionBytes, int(off/PageBytes%regionPages)
 	block, indexAt := make([]byte, BlockBytes), p.at(placeOf(region, isIndex))
-	if off >= p.Start || p.IsOpen(off) || !read(block, indexAt) || !isWholeIndex(block, indexAt) || sealOf(block) != p.Seal {
+	if off >= p.Start || p.IsOpen(off) || !read(block, indexAt) || !isWholeIndex(block, indexAt) || epochOf(block) != p.Epoch {
 		return nil
 	}
 	var x index

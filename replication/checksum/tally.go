@@ -4,10 +4,10 @@ import "bytes"
 
 // This file counts the entries of a page. Scattered requests pay that for each page that enters or leaves the cache.
 
-// A tally has the number of each kind of entry in a page, other than Unknown.
-type tally struct{ ofData, ofZeroes, lacking, discarded uint16 }
+// A entryCounts has the number of each kind of entry in a page, other than Unknown.
+type entryCounts struct{ ofData, ofZeroes, lacking, discarded uint16 }
 
-func tallyOf(page []byte) (t tally) {
+func entryCountsOf(page []byte) (t entryCounts) {
 	page = page[:BlockBytes]
 	if isUniform := bytes.Equal(page[SumBytes:], page[:BlockBytes-SumBytes]); isUniform {
 		return t.with(At(page, 0), pageBlocks)
@@ -18,7 +18,7 @@ func tallyOf(page []byte) (t tally) {
 	return t
 }
 
-func (t tally) with(sum Sum, n uint16) tally {
+func (t entryCounts) with(sum Sum, n uint16) entryCounts {
 	switch sum {
 	case Unknown:
 	case lacking:

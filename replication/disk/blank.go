@@ -16,14 +16,14 @@ import (
 
 // A Blanker makes a range of a device read as zeroes, one piece after the other.
 type Blanker struct {
-	f         blanked
-	fd        int
-	name      string
-	at, end   uint64
-	piece     uint64
-	known     provisioning
-	keepsRoom bool // Only writes may zero the file; see File.keepAllocated.
-	isPrompt  bool
+	f              blanked
+	fd             int
+	name           string
+	at, end        uint64
+	piece          uint64
+	known          provisioning
+	keepsAllocated bool // Only writes may zero the file; see File.keepAllocated.
+	isFast         bool
 }
 
 type blanked interface {
@@ -35,7 +35,7 @@ type blanked interface {
 const (
 	// The first piece is small. Pieces grow while the device is quick, so that a device which unmaps needs few
 	// requests. Each piece stays short in time, because a detach waits for the current piece.
-	leastPiece    = 16 << 20
+	minPiece      = 16 << 20
 	quickPiece    = 100 * time.Millisecond
 	slowPiece     = 500 * time.Millisecond
 	blankingChunk = 1 << 20
@@ -50,26 +50,26 @@ func NewBlanker(f *os.File, from, end uint64) *Blanker {
 // Blanker is NewBlanker for a device that is in use. from is a multiple of its logical block. f has to stay open meanwhile.
 func (f *File) Blanker(from, end uint64) *Blanker {
 	b := newBlanker(f, f.fd, f.path, from, end)
-	b.keepsRoom = f.noPunch.Load() && f.noZeroRange.Load()
+	b.keepsAllocated = f.noPunch.Load() && f.noZeroRange.Load()
 	return b
 }
 
 func newBlanker(f blanked, fd int, name string, from, end uint64) *Blanker {
-	b := &Blanker{f: f, fd: fd, name: name, at: from, end: end, piece: leastPiece, known: provisioningOf(fd)}
+	b := &Blanker{f: f, fd: fd, name: name, at: from, end: end, piece: minPiece, known: provisioningOf(fd)}
 	b.known.isThin = b.known.isThin && from == 0 // The kernel reports that nothing is mapped only for a whole volume.
 	var st unix.Stat_t
 	if unix.Fstat(fd, &st) != nil {
 		return b
 	}
-	b.isPrompt = st.Mode&unix.S_IFMT == unix.S_IFREG
-	if dir, err := sysfsDir(st.Rdev); err == nil && !b.isPrompt {
-		b.isPrompt = b.known.isEmpty || canDiscard(dir) && (b.known.isThin || unmapsZeroes(dir))
+	b.isFast = st.Mode&unix.S_IFMT == unix.S_IFREG
+	if dir, err := sysfsDir(st.Rdev); err == nil && !b.isFast {
+		b.isFast = b.known.isEmpty || canDiscard(dir) && (b.known.isThin || unmapsZeroes(dir))
 	}
 	return b
 }
 
-// IsPrompt reports whether the device is known to zero without writing each block.
-func (b *Blanker) IsPrompt() bool { return b.isPrompt }
+// IsFast reports whether the device is known to zero without writing each block.
+func (b *Blanker) IsFast() bool { return b.isFast }
 
 // Step zeroes the next piece, and returns how many bytes are left. The zeroes are durable when that is 0.
 func (b *Blanker) Step() (left uint64, err error) {
@@ -84,7 +84,7 @@ func (b *Blanker) Step() (left uint64, err error) {
 		if took := time.Since(began); took < quickPiece {
 			b.piece *= 2
 		} else if took > slowPiece {
-			b.piece = max(b.piece/2, leastPiece)
+			b.piece = max(b.piece/2, minPiece)
 		}
 	}
 	if b.at == b.end {
@@ -102,13 +102,13 @@ func (b *Blanker) emptyThinVolume() bool {
 }
 
 func (b *Blanker) zero(off, n uint64) error {
-	if !b.keepsRoom && !b.known.full && !b.known.showsOldData {
+	if !b.keepsAllocated && !b.known.full && !b.known.showsOldData {
 		err := unix.Fallocate(b.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(n))
 		if !errors.Is(err, unix.EOPNOTSUPP) {
 			return err
 		}
 	}
-	if !b.keepsRoom && (!b.known.zeroesStay || b.known.full) {
+	if !b.keepsAllocated && (!b.known.zeroesStay || b.known.full) {
 		err := unix.Fallocate(b.fd, unix.FALLOC_FL_ZERO_RANGE, int64(off), int64(n))
 		if !errors.Is(err, unix.EOPNOTSUPP) { // tmpfs and NFS cannot do that.
 			return err

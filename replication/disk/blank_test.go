@@ -43,7 +43,7 @@ func expectZeroAndThin(t *testing.T, f *os.File, places ...int64) {
 
 func TestBlankerUnmapsALargeFile(t *testing.T) {
 	const size = 1 << 40
-	places := []int64{0, leastPiece - 4, size / 3, size - 8}
+	places := []int64{0, minPiece - 4, size / 3, size - 8}
 	f := sparseFile(t, size, places...)
 	b := NewBlanker(f, 0, size)
 	for left := uint64(size); left > 0; {
@@ -52,7 +52,7 @@ func TestBlankerUnmapsALargeFile(t *testing.T) {
 			t.Fatalf("%d bytes are left of %d: %v", left, before, err)
 		}
 	}
-	if expectZeroAndThin(t, f, places...); !b.IsPrompt() {
+	if expectZeroAndThin(t, f, places...); !b.IsFast() {
 		t.Error("a file does not count as prompt")
 	}
 }

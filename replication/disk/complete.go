@@ -14,13 +14,13 @@ func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 	if l.op == nil || l.gen != t.Gen() {
 		panic(fmt.Sprintf("disk: completion of %v, which is not in flight", t))
 	}
-	if d.again(l, res) {
+	if d.resubmit(l, res) {
 		return
 	}
 	o := l.op
 	o.lanes--
 	d.putLane(l)
-	if o.lanes == 0 && !o.left() {
+	if o.lanes == 0 && !o.hasPartsLeft() {
 		if d.waiting.head == o { // The operation has failed before all its parts were issued.
 			d.waiting.pop()
 		}
@@ -30,14 +30,14 @@ func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 			d.ended(o)
 		}
 	} else {
-		d.tellProgress(o)
+		d.reportProgress(o)
 	}
 	d.pump()
 }
 
 // reportProgress tells the Watcher that a part of a long operation has completed. A survey does not count as progress,
 // because it need not touch the disk.
-func (d *Device) tellProgress(o *op) {
+func (d *Device) reportProgress(o *op) {
 	if o.errno != 0 || o.code == opWrite || o.code == opSurvey || o.code == opNop {
 		return
 	}
@@ -48,17 +48,17 @@ func (d *Device) tellProgress(o *op) {
 
 // resubmit handles the result of a part. If the part is unfinished or can be retried, resubmit submits it again and
 // returns true.
-func (d *Device) again(l *lane, res int32) bool {
+func (d *Device) resubmit(l *lane, res int32) bool {
 	o := l.op
 	switch {
 	case res < 0:
-		return d.failed(l, unix.Errno(-res))
+		return d.handleFailure(l, unix.Errno(-res))
 	case d.writeBackFailed && o.file == d.data && o.flushes():
-		return d.failed(l, unix.EIO)
-	case o.whole():
+		return d.handleFailure(l, unix.EIO)
+	case o.isOneCommand():
 		if l.call != nil {
-			if errno := l.called(); errno != 0 {
-				return d.failed(l, errno)
+			if errno := l.callResult(); errno != 0 {
+				return d.handleFailure(l, errno)
 			}
 		}
 		return d.zeroNextPart(l)
@@ -76,13 +76,13 @@ func (d *Device) again(l *lane, res int32) bool {
 
 // handleFailure handles a part that has failed, and reports whether it has resubmitted the part. It retries after
 // transient errors, and falls back to another method if the device does not support this one.
-func (d *Device) failed(l *lane, errno unix.Errno) bool {
+func (d *Device) handleFailure(l *lane, errno unix.Errno) bool {
 	o := l.op
 	switch errno {
 	case unix.EAGAIN, unix.EINTR, unix.ECANCELED:
 		// We never cancel a part. The kernel does so if it has failed to start a worker thread several times in a row.
 		if l.tries++; l.tries < maxTries {
-			d.stats.Again++
+			d.stats.Retries++
 			d.send(l)
 			return true
 		}
@@ -95,12 +95,12 @@ func (d *Device) failed(l *lane, errno unix.Errno) bool {
 		}
 		// Under scattered writes to large sparse files, ext4 now and then finds no space although it has plenty.
 		if l.tries++; !o.file.block && l.tries < triesWithoutSpace {
-			d.stats.Again++
+			d.stats.Retries++
 			d.send(l)
 			return true
 		}
 	}
-	if isUnsupported(errno) && o.phase == mainPart && o.errno == 0 && d.otherWay(o) {
+	if isUnsupported(errno) && o.phase == mainPart && o.errno == 0 && d.fallBack(o) {
 		d.endZeroersTurn(o)
 		o.begin(mainPart)
 		d.queueZeroing(o)
@@ -129,7 +129,7 @@ func isMediumError(errno unix.Errno) bool {
 
 // fallBack disables the method by which o has tried to discard or zero, for the whole file. It reports whether o can
 // use another method.
-func (d *Device) otherWay(o *op) bool {
+func (d *Device) fallBack(o *op) bool {
 	if o.code == opDiscard {
 		o.file.noTrimCmd.Store(true) // Concurrent discards may have set the flag already.
 		return !o.byIoctl
@@ -137,12 +137,12 @@ func (d *Device) otherWay(o *op) bool {
 	if o.code != opPunch && o.code != opZeroRange || o.stage == punching { // The other methods of zeroing allocate space.
 		return false
 	}
-	d.closeWay(o)
-	d.possible(o)
+	d.disableMethod(o)
+	d.chooseZeroMethod(o)
 	return true
 }
 
-func (d *Device) closeWay(o *op) {
+func (d *Device) disableMethod(o *op) {
 	if o.code == opPunch {
 		o.file.noPunch.Store(true)
 	} else {
@@ -152,7 +152,7 @@ func (d *Device) closeWay(o *op) {
 
 // chooseZeroMethod moves a zeroing operation to the first method that is not disabled. The methods are punching a hole,
 // zeroing the range, and writing zeroes.
-func (d *Device) possible(o *op) *op {
+func (d *Device) chooseZeroMethod(o *op) *op {
 	if o.code == opPunch && o.file.noPunch.Load() {
 		o.code = opZeroRange
 	}
@@ -181,8 +181,8 @@ func (d *Device) ended(o *op) {
 	if errno != 0 && o.stage != foundData {
 		d.stats.Errors++
 	}
-	if o.forsaken {
-		o.file.forsaken.Add(-1)
+	if o.abandoned {
+		o.file.abandoned.Add(-1)
 	}
 	if d.flusher == o {
 		d.nextFlusher()

@@ -22,14 +22,14 @@ func TestNoWorkerThread(t *testing.T) {
 	defer allow()
 	b.dev.submit(b.dev.start(1, f, opFlush, 0, 0)) // A flush always needs a worker.
 	// Kernels before 6.11 don't cancel the request, but keep it until there is a worker.
-	for end := time.Now().Add(time.Second); b.dev.InFlight() > 0 && b.dev.Stats().Again == 0 && time.Now().Before(end); {
+	for end := time.Now().Add(time.Second); b.dev.InFlight() > 0 && b.dev.Stats().Retries == 0 && time.Now().Before(end); {
 		if err := b.ring.SubmitAndWait(1, 10*time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
 		b.ring.Dispatch()
 	}
 	allow()
-	t.Logf("the flush was tried again %d times", b.dev.Stats().Again)
+	t.Logf("the flush was tried again %d times", b.dev.Stats().Retries)
 	b.ok()
 }
 

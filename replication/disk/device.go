@@ -30,9 +30,9 @@ type Options struct {
 
 // Stats are the counters of a Device.
 type Stats struct {
-	Parts  uint64 // Parts that were submitted to the kernel.
-	Again  uint64 // Parts that were resubmitted after a transient error.
-	Errors uint64 // Operations that failed.
+	Parts   uint64 // Parts that were submitted to the kernel.
+	Retries uint64 // Parts that were resubmitted after a transient error.
+	Errors  uint64 // Operations that failed.
 }
 
 // Device does asynchronous I/O on a volume's data and meta data, as a handler on an engine's ring. Only the ring's
@@ -45,19 +45,19 @@ type Device struct {
 	data   *File
 	meta   *File
 
-	ops     slab
-	waiting fifo
-	lanes   []lane
-	free    *lane
-	zeros   []byte
-	trim    func(s *uring.SQE, fd int, off, n uint64) // Fills in the submission of a discard.
-	scratch *uring.Mem                                // The buffer for reading back discarded ranges. It is nil until it is needed.
-	looker  *op                                       // The operation that uses scratch.
-	lookers fifo                                      // The operations that wait for scratch.
-	surveys surveys
-	busy    int // How many operations have not been reported yet.
-	closed  bool
-	stats   Stats
+	ops            slab
+	waiting        fifo
+	lanes          []lane
+	free           *lane
+	zeros          []byte
+	trim           func(s *uring.SQE, fd int, off, n uint64) // Fills in the submission of a discard.
+	scratch        *uring.Mem                                // The buffer for reading back discarded ranges. It is nil until it is needed.
+	scratchUser    *op                                       // The operation that uses scratch.
+	scratchWaiters fifo                                      // The operations that wait for scratch.
+	surveys        surveys
+	busy           int // How many operations have not been reported yet.
+	closed         bool
+	stats          Stats
 
 	// writeBackFailed is true if a cache may have lost writes to the data device. The kernel may
 	// have told that to an operation with FUA alone, so we fail all later flushes.
@@ -139,7 +139,7 @@ func (d *Device) WriteZeroes(id uint64, off, n uint64, mayUnmap, fua bool) {
 	if mayUnmap {
 		o.code = opPunch
 	}
-	if d.possible(o); o.errno != 0 || !o.zeroesInParts() {
+	if d.chooseZeroMethod(o); o.errno != 0 || !o.zeroesInParts() {
 		d.submit(o)
 		return
 	}

@@ -41,7 +41,7 @@ const (
 	noStage     stage = iota // It is no discard, or one that has become a plain zeroing.
 	punching                 // It asks for zeroes in the whole granules.
 	discarding               // It discards the whole granules.
-	looking                  // It reads a part of its range.
+	readingBack              // It reads a part of its range.
 	overwriting              // It writes zeroes over blocks of that part.
 	zeroing                  // It zeroes a part of a mirror that it has not read.
 
@@ -70,11 +70,11 @@ func (l *Limits) granules(s span) span {
 
 // discarded is the progress of a discard.
 type discarded struct {
-	all    span   // The whole range.
-	given  span   // The granules that have been deallocated. It may be empty.
-	isZero bool   // Those granules are zeroes for certain, and need not be read.
-	part   span   // The part that was read or zeroed last. All before it is done.
-	dirty  uint64 // A bit for each block of that part over which zeroes have yet to be written.
+	all         span   // The whole range.
+	deallocated span   // The granules that have been deallocated. It may be empty.
+	isZero      bool   // Those granules are zeroes for certain, and need not be read.
+	part        span   // The part that was read or zeroed last. All before it is done.
+	dirty       uint64 // A bit for each block of that part over which zeroes have yet to be written.
 }
 
 // Discard makes n bytes from off of the data device read as zero, and deallocates them where the device can. It never
@@ -88,35 +88,35 @@ func (d *Device) Discard(id uint64, off, n uint64, fua bool) {
 	}
 	d.busy++
 	o.all = span{off, off + n}
-	d.giveBack(o)
+	d.deallocate(o)
 	d.pump()
 }
 
 // deallocate begins the first step of a discard, or the second step if the device cannot deallocate.
-func (d *Device) giveBack(o *op) {
+func (d *Device) deallocate(o *op) {
 	f := o.file
-	if o.given = o.all; f.block {
-		o.given = f.limits.granules(o.all)
+	if o.deallocated = o.all; f.block {
+		o.deallocated = f.limits.granules(o.all)
 	}
-	hasGranules := o.given.from != o.given.end
+	hasGranules := o.deallocated.from != o.deallocated.end
 	switch {
 	case hasGranules && (!f.block || f.limits.unmapsZeroes) && !f.noPunch.Load():
 		o.stage, o.code = punching, opPunch
 	case hasGranules && f.block && f.limits.Discard && !f.noDiscard.Load():
 		o.stage, o.code = discarding, opDiscard
 	default:
-		o.given = span{}
+		o.deallocated = span{}
 		d.wipe(o, o.all.from)
 		return
 	}
-	o.off, o.n = o.given.from, o.given.end-o.given.from
+	o.off, o.n = o.deallocated.from, o.deallocated.end-o.deallocated.from
 	o.begin(mainPart)
 	d.queue(o)
 }
 
 // nextStage goes on with a discard, a Clear or a FindHole. It returns false when that has ended.
 func (d *Device) nextStage(o *op) bool {
-	d.tellProgress(o)
+	d.reportProgress(o)
 	switch o.stage {
 	case findingHole, clearing:
 		d.endSurvey(o)
@@ -128,7 +128,7 @@ func (d *Device) nextStage(o *op) bool {
 		if isUnsupported(unix.Errno(o.errno)) { // A driver may withdraw its write-zeroes at any time.
 			o.errno = 0
 			o.file.noPunch.Store(true)
-			d.giveBack(o)
+			d.deallocate(o)
 			return true
 		}
 		o.isZero = true
@@ -138,10 +138,10 @@ func (d *Device) nextStage(o *op) bool {
 			d.distrust(o)
 		}
 		return d.wipe(o, o.all.from)
-	case looking:
+	case readingBack:
 		o.dirty = d.dirtyBlocks(o)
-		d.looked(o)
-		if o.dirty != 0 && o.given.has(o.part.from) {
+		d.endReadBack(o)
+		if o.dirty != 0 && o.deallocated.has(o.part.from) {
 			if d.distrust(o); o.file.isMirror {
 				return d.wipe(o, o.part.from)
 			}
@@ -159,31 +159,31 @@ func (d *Device) distrust(o *op) {
 	if o.errno != int32(unix.EINVAL) && !d.surveys.known.zeroesStay {
 		o.file.noDiscard.Store(true)
 	}
-	o.errno, o.given = 0, span{}
+	o.errno, o.deallocated = 0, span{}
 }
 
 // wipe goes on with the second step of a discard at byte at. It returns false if nothing is left.
 func (d *Device) wipe(o *op, at uint64) bool {
-	if o.isZero && o.given.has(at) {
-		at = o.given.end
+	if o.isZero && o.deallocated.has(at) {
+		at = o.deallocated.end
 	}
 	if at == o.all.end {
 		return false
 	}
 	o.part, o.dirty = span{at, o.all.end}, 0
-	isGiven := o.given.has(at)
-	if isGiven {
-		o.part.end = o.given.end
-	} else if at < o.given.from {
-		o.part.end = o.given.from
+	isDeallocated := o.deallocated.has(at)
+	if isDeallocated {
+		o.part.end = o.deallocated.end
+	} else if at < o.deallocated.from {
+		o.part.end = o.deallocated.from
 	}
-	if (isGiven || !o.file.isMirror) && d.makeScratch() == nil {
-		o.stage, o.part.end = looking, min(o.part.end, at+scratchSize-o.file.limits.intoBlock(at))
-		d.look(o)
+	if (isDeallocated || !o.file.isMirror) && d.makeScratch() == nil {
+		o.stage, o.part.end = readingBack, min(o.part.end, at+scratchSize-o.file.limits.intoBlock(at))
+		d.readBack(o)
 		return true
 	}
 	o.stage, o.code, o.off, o.n = zeroing, opPunch, at, o.part.end-at
-	d.possible(o).begin(mainPart)
+	d.chooseZeroMethod(o).begin(mainPart)
 	d.queueZeroing(o)
 	return true
 }
@@ -242,12 +242,12 @@ func (d *Device) makeScratch() (err error) {
 }
 
 // readBack reads the current part of a discard into the scratch buffer, or waits until that buffer is free.
-func (d *Device) look(o *op) {
-	if d.looker != nil && d.looker != o {
-		d.lookers.push(o)
+func (d *Device) readBack(o *op) {
+	if d.scratchUser != nil && d.scratchUser != o {
+		d.scratchWaiters.push(o)
 		return
 	}
-	d.looker = o
+	d.scratchUser = o
 	o.code, o.off, o.n = opRead, o.part.from, o.part.end-o.part.from
 	o.mem = d.scratch.Bytes()[:o.n]
 	o.begin(mainPart)
@@ -255,10 +255,10 @@ func (d *Device) look(o *op) {
 }
 
 // endReadBack passes the scratch buffer to the next operation that waits for it.
-func (d *Device) looked(o *op) {
-	d.looker, o.mem = nil, nil
-	if next := d.lookers.head; next != nil {
-		d.lookers.pop()
-		d.look(next)
+func (d *Device) endReadBack(o *op) {
+	d.scratchUser, o.mem = nil, nil
+	if next := d.scratchWaiters.head; next != nil {
+		d.scratchWaiters.pop()
+		d.readBack(next)
 	}
 }

@@ -189,10 +189,10 @@ func TestGranules(t *testing.T) {
 func TestDiscard_SeveralAreRefusedAtOnce(t *testing.T) {
 	f := &File{}
 	d, first, second := &Device{}, &op{file: f, code: opDiscard}, &op{file: f, code: opDiscard}
-	if !d.otherWay(first) || !d.otherWay(second) || !f.noTrimCmd.Load() {
+	if !d.fallBack(first) || !d.fallBack(second) || !f.noTrimCmd.Load() {
 		t.Error("a refused discard is not tried by the ioctl")
 	}
-	if second.byIoctl = true; d.otherWay(second) {
+	if second.byIoctl = true; d.fallBack(second) {
 		t.Error("a discard that the ioctl has refused is tried again")
 	}
 }

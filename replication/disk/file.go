@@ -33,7 +33,7 @@ type File struct {
 	noTrimCmd   atomic.Bool // The kernel lacks BLOCK_URING_CMD_DISCARD.
 	noPunch     atomic.Bool
 	noZeroRange atomic.Bool
-	forsaken    atomic.Int32 // How many abandoned operations the kernel still has.
+	abandoned   atomic.Int32 // How many abandoned operations the kernel still has.
 	keepsLock   atomic.Bool  // Device.KeepLocks was called.
 	reserved    atomic.Int32 // How many calls of Reserve are in force.
 }
@@ -140,7 +140,7 @@ func (f *File) Reserve() (release func()) {
 
 // Hangs reports whether a Device gave the file up while the kernel had I/O for it. Open refuses the file until that I/O
 // has ended.
-func (f *File) Hangs() bool { return f.forsaken.Load() > 0 }
+func (f *File) Hangs() bool { return f.abandoned.Load() > 0 }
 
 func open(path string, readOnly bool) (*File, error) {
 	f := &File{path: path, refs: 1, direct: true, ro: readOnly}
@@ -197,7 +197,7 @@ func (f *File) inspect() error {
 		}
 		f.direct = f.direct && !f.ignoresDirect()
 		if filepath.Dir(f.path) == folders.Pool {
-			f.keepRoom()
+			f.keepAllocated()
 		}
 	default:
 		err = fmt.Errorf("%w: neither a block device nor a regular file", unix.ENOTBLK)
@@ -225,7 +225,7 @@ func (f *File) useAlignment(mem, off uint32) error {
 
 // keepAllocated disables all methods of zeroing a file but writes. Other files could take the space of a hole, and the
 // next write there would fail. XFS and Btrfs also free the space for a moment when they zero a range.
-func (f *File) keepRoom() {
+func (f *File) keepAllocated() {
 	f.noPunch.Store(true)
 	f.noZeroRange.Store(true)
 }

@@ -71,7 +71,7 @@ func TestPageCacheIsFlushedByOneAtATime(t *testing.T) {
 		want    unix.Errno
 	}{
 		"all succeed":          {func(*bench) {}, 0},
-		"the first fails":      {func(b *bench) { b.dev.failed(&lane{op: b.dev.flusher}, unix.EIO) }, unix.EIO},
+		"the first fails":      {func(b *bench) { b.dev.handleFailure(&lane{op: b.dev.flusher}, unix.EIO) }, unix.EIO},
 		"the disk is given up": {func(b *bench) { b.dev.GiveUp(func(uint64, []byte) {}) }, unix.EIO},
 	} {
 		t.Run(name, func(t *testing.T) {

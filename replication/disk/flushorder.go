@@ -39,7 +39,7 @@ func (d *Device) flushEnded(o *op) {
 func (d *Device) giveUpHeldFlushes() {
 	isHeld := func(o *op) bool { return o.lanes == 0 }
 	for i := slices.IndexFunc(d.flushes, isHeld); i >= 0; i = slices.IndexFunc(d.flushes, isHeld) {
-		d.flushes[i].forsake()
+		d.flushes[i].abandon()
 		d.endFlush(i)
 	}
 }

@@ -8,7 +8,7 @@ import "golang.org/x/sys/unix"
 func (d *Device) GiveUp(refers func(id uint64, mem []byte)) {
 	for i := range d.lanes {
 		if l := &d.lanes[i]; l.op != nil {
-			l.op.forsake()
+			l.op.abandon()
 			l.n, l.tries = 0, maxTries // The part is neither continued nor retried.
 			if l.op.mem != nil {
 				refers(l.op.id, l.op.mem)
@@ -16,11 +16,11 @@ func (d *Device) GiveUp(refers func(id uint64, mem []byte)) {
 		}
 	}
 	d.giveUpHeldFlushes()
-	for _, q := range []*fifo{&d.flushers, &d.waiting, &d.lookers, &d.zeroers, &d.surveys.served, &d.surveys.waiting} {
+	for _, q := range []*fifo{&d.flushers, &d.waiting, &d.scratchWaiters, &d.zeroers, &d.surveys.served, &d.surveys.waiting} {
 		for q.head != nil {
 			o := q.head
 			q.pop()
-			if o.forsake(); o.lanes == 0 {
+			if o.abandon(); o.lanes == 0 {
 				d.ended(o)
 			}
 		}
@@ -36,10 +36,10 @@ func (d *Device) KeepLocks() {
 }
 
 // abandon makes an operation fail as soon as the kernel has released it. Until then its file cannot be opened again.
-func (o *op) forsake() {
-	if !o.forsaken {
-		o.forsaken = true
-		o.file.forsaken.Add(1)
+func (o *op) abandon() {
+	if !o.abandoned {
+		o.abandoned = true
+		o.file.abandoned.Add(1)
 	}
 	o.fail(int32(unix.EIO))
 	o.stage = noStage

@@ -17,7 +17,7 @@ import (
 const NoHole = int32(unix.ENXIO)
 
 // provisioningTTL is how long the result of provisioningOf is cached.
-const provisioningLasts = 2 * time.Second
+const provisioningTTL = 2 * time.Second
 
 // surveys are the operations of a Device that need a survey.
 type surveys struct {
@@ -112,7 +112,7 @@ func (d *Device) endSurvey(first *op) {
 	select {
 	case f = <-q.running.found:
 		if q.running.known == nil {
-			q.expires = time.Now().Add(provisioningLasts)
+			q.expires = time.Now().Add(provisioningTTL)
 		}
 	default: // The goroutine could not be started, so nothing is known.
 		f.holes, q.expires = make([]bool, len(q.running.ranges)), time.Time{}
@@ -135,14 +135,14 @@ func (d *Device) afterSurvey(o *op, hole bool) {
 	o.stage = noStage
 	o.begin(mainPart)
 	mayUnmap := o.discard && !known.showsOldData || known.sparse
-	givesBack := mayUnmap && (known.zeroesStay || known.readProves && f.limits.Discard)
+	deallocates := mayUnmap && (known.zeroesStay || known.readProves && f.limits.Discard)
 	switch {
 	case hole:
 		o.code = opNop
 	case finding:
 		o.code, o.stage = opNop, foundData
-	case givesBack:
-		d.giveBack(o)
+	case deallocates:
+		d.deallocate(o)
 		return
 	case f.block && known.zeroesStay && !known.full: // It may be thin, so zeroes are written only over other data.
 		d.wipe(o, o.all.from)
@@ -152,5 +152,5 @@ func (d *Device) afterSurvey(o *op, hole bool) {
 	default:
 		o.code = opZeroRange
 	}
-	d.queue(d.possible(o))
+	d.queue(d.chooseZeroMethod(o))
 }

@@ -45,7 +45,7 @@ func (l *lane) inGoroutine(s *uring.SQE, do func(fd int) unix.Errno) error {
 }
 
 // callResult returns the errno of the goroutine's call, and frees its resources.
-func (l *lane) called() unix.Errno {
+func (l *lane) callResult() unix.Errno {
 	t := l.call
 	l.call = nil
 	errno := unix.Errno(binary.NativeEndian.Uint64(t.mem.Bytes()) - 1)

@@ -48,15 +48,15 @@ type op struct {
 	lanes  int    // parts in flight
 	errno  int32  // the first error
 
-	forsaken bool // The device was given up while the operation was unfinished.
-	isListed bool // The current phase is a flush in Device.flushes.
+	abandoned bool // The device was given up while the operation was unfinished.
+	isListed  bool // The current phase is a flush in Device.flushes.
 }
 
 // begin starts a phase.
 func (o *op) begin(p phase) { o.phase, o.issued = p, 0 }
 
 // isOneCommand reports whether the current phase is submitted as one command, whatever its length.
-func (o *op) whole() bool {
+func (o *op) isOneCommand() bool {
 	return o.phase != mainPart || (o.code != opRead && o.code != opWrite && o.code != opWriteZeros)
 }
 
@@ -73,7 +73,7 @@ func (o *op) flushes() bool {
 }
 
 // hasPartsLeft reports whether parts remain to be issued. After an error none do.
-func (o *op) left() bool { return o.errno == 0 && o.issued < max(o.n, 1) }
+func (o *op) hasPartsLeft() bool { return o.errno == 0 && o.issued < max(o.n, 1) }
 
 // slab allocates operations. It grows to the largest number that was ever outstanding, which the caller bounds, and
 // allocates nothing after that.

@@ -78,7 +78,7 @@ func (d *Device) pump() {
 	for d.free != nil && d.waiting.head != nil {
 		o := d.waiting.head
 		d.issue(o)
-		if o.code == opNop || !o.left() {
+		if o.code == opNop || !o.hasPartsLeft() {
 			d.waiting.pop()
 		}
 	}
@@ -88,7 +88,7 @@ func (d *Device) pump() {
 func (d *Device) issue(o *op) {
 	l := d.getLane()
 	l.op, l.off, l.n = o, o.issued, o.n-o.issued
-	if o.whole() {
+	if o.isOneCommand() {
 		l.off, l.n = 0, o.n
 	} else {
 		l.n = min(l.n, uint64(o.file.limits.MaxIO))

@@ -39,7 +39,7 @@ func (d *Device) zeroNextPart(l *lane) bool {
 		return false
 	}
 	l.off, l.n = l.off+zeroingPart, l.n-zeroingPart
-	d.tellProgress(l.op)
+	d.reportProgress(l.op)
 	d.send(l)
 	return true
 }

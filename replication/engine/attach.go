@@ -39,7 +39,7 @@ func (e *Engine) AttachQueue(ctx context.Context, vol uint16, open OpenQueue) er
 		}
 		v.queue, v.queueErr = q, nil
 		e.listIdlers()
-		v.last, v.given = e.now, true
+		v.lastRequestAt, v.isMemoryReleased = e.now, true
 		return nil
 	})
 }
@@ -75,7 +75,7 @@ func (e *Engine) AttachDisk(ctx context.Context, vol uint16, open OpenDisk) erro
 	return e.attachDisk(ctx, vol, open, false)
 }
 
-func (e *Engine) attachDisk(ctx context.Context, vol uint16, open OpenDisk, isReturning bool) error {
+func (e *Engine) attachDisk(ctx context.Context, vol uint16, open OpenDisk, isReattaching bool) error {
 	return e.runOnThread(ctx, func() error {
 		v := e.anyVolume(vol)
 		if v.disk != nil {
@@ -84,7 +84,7 @@ func (e *Engine) attachDisk(ctx context.Context, vol uint16, open OpenDisk, isRe
 		d, err := open(e.ring, v)
 		if err == nil {
 			v.disk, v.reported = d, 0
-			v.hang.isReturning, v.hang.wasLeftBehind = isReturning, false
+			v.hang.isReattaching, v.hang.wasLeftBehind = isReattaching, false
 		}
 		return err
 	})
@@ -108,7 +108,7 @@ func (v *volume) takeOff(reply chan<- error) {
 	case v.disk == nil:
 		reply <- nil
 	case v.disk.InFlight() == 0:
-		err := errors.Join(v.endSums(), v.disk.Close())
+		err := errors.Join(v.endChecksums(), v.disk.Close())
 		v.disk = nil
 		reply <- err
 	case is:
@@ -129,7 +129,7 @@ func (e *Engine) runOnThread(ctx context.Context, f func() error) error {
 func (e *Engine) giveBackIdleMemory() {
 	for _, v := range e.vols {
 		if at := v.giveBackAt(); at != 0 && at <= e.now {
-			v.given = v.queue.GiveBack()
+			v.isMemoryReleased = v.queue.GiveBack()
 		}
 	}
 }
@@ -137,8 +137,8 @@ func (e *Engine) giveBackIdleMemory() {
 // giveBackAt returns the time at which the memory of an idle block device is to be returned, or 0 if that is
 // not planned.
 func (v *volume) giveBackAt() int64 {
-	if v.given || v.owned > 0 || v.queue == nil {
+	if v.isMemoryReleased || v.inFlight > 0 || v.queue == nil {
 		return 0
 	}
-	return v.last + giveBackAfter
+	return v.lastRequestAt + giveBackAfter
 }

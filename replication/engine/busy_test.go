@@ -4,7 +4,7 @@ import "testing"
 
 func TestPace(t *testing.T) {
 	const soon, late = busyGap / 10, busyGap
-	var p pace
+	var p busyMeter
 	for i, turn := range []struct {
 		gap         int64
 		completions int

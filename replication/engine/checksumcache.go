@@ -8,14 +8,14 @@ import (
 	"unsafe"
 
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/ublk/uring"
 )
 
 // This file shares the memory for stored checksums among the disks of all engines.
 
 const (
-	scratchBlocks = 1 + 2*look.QuestionBlocks
+	scratchBlocks = 1 + 2*compare.QuestionBlocks
 
 	// roomToGrow is the factor by which a disk's address space exceeds its checksum area, because the area may move and
 	// grow.
@@ -23,23 +23,25 @@ const (
 
 	// contentionPeriod is how long all disks keep to their shares after one disk could not get its share. Each disk
 	// checks its surplus twice in that time.
-	contentionLasts = int64(70 * time.Second)
+	contentionPeriod = int64(70 * time.Second)
 )
 
-// SumCache limits the memory in which a daemon keeps sums. A disk takes what it needs while there is room. When one cannot
+// ChecksumCache limits the memory in which a daemon keeps sums. A disk takes what it needs while there is room. When one cannot
 // get an equal share, those that have more give it back. Each disk has checksum.LeastBlocks outside the limit.
-type SumCache struct {
+type ChecksumCache struct {
 	limit       int64 // All sizes are in blocks.
 	used, disks atomic.Int64
 	contendedAt atomic.Int64
 }
 
 // NewChecksumCache returns a cache of the given size in bytes. Its checksums cover a thousand times as much data.
-func NewSumCache(bytes int64) *SumCache { return &SumCache{limit: bytes / checksum.BlockBytes} }
+func NewChecksumCache(bytes int64) *ChecksumCache {
+	return &ChecksumCache{limit: bytes / checksum.BlockBytes}
+}
 
-// sumMemory is one disk's part of a SumCache. Like the payload buffers, it gets physical memory when it is first used.
-type sumMemory struct {
-	cache *SumCache
+// checksumMemory is one disk's part of a ChecksumCache. Like the payload buffers, it gets physical memory when it is first used.
+type checksumMemory struct {
+	cache *ChecksumCache
 	now   *int64
 	arena *uring.Mem
 	ahead []byte // The end of the arena, which is the buffer of a ReadAhead. It is nil while it is in use.
@@ -48,7 +50,7 @@ type sumMemory struct {
 	held  int64
 }
 
-func (c *SumCache) open(a checksum.Area, now *int64, lock bool) (*sumMemory, error) {
+func (c *ChecksumCache) open(a checksum.Area, now *int64, lock bool) (*checksumMemory, error) {
 	blocks := scratchBlocks + checksum.LeastBlocks + min(c.limit, roomToGrow*int64(a.End-a.Start)/checksum.BlockBytes+2*blockPages)
 	cacheEnd := int(blocks) * checksum.BlockBytes
 	arena, err := uring.NewMem(cacheEnd+int(min(checksum.AheadBytes, a.End-a.Start)), uring.MemOptions{LockOnFault: lock, DontFork: true, SmallPages: true})
@@ -57,21 +59,21 @@ func (c *SumCache) open(a checksum.Area, now *int64, lock bool) (*sumMemory, err
 	}
 	c.disks.Add(1)
 	all := arena.Bytes()
-	return &sumMemory{cache: c, now: now, arena: arena, fresh: all[scratchBlocks*checksum.BlockBytes : cacheEnd], ahead: all[cacheEnd:]}, nil
+	return &checksumMemory{cache: c, now: now, arena: arena, fresh: all[scratchBlocks*checksum.BlockBytes : cacheEnd], ahead: all[cacheEnd:]}, nil
 }
 
 // counted returns how many of the disk's blocks count against the limit.
-func (m *sumMemory) counted() int64 { return max(m.held-checksum.LeastBlocks, 0) }
+func (m *checksumMemory) counted() int64 { return max(m.held-checksum.LeastBlocks, 0) }
 
-func (m *sumMemory) share() int64 { return m.cache.limit / max(m.cache.disks.Load(), 1) }
+func (m *checksumMemory) share() int64 { return m.cache.limit / max(m.cache.disks.Load(), 1) }
 
-func (m *sumMemory) isContended() bool {
+func (m *checksumMemory) isContended() bool {
 	at := m.cache.contendedAt.Load()
-	return at != 0 && *m.now-at < contentionLasts
+	return at != 0 && *m.now-at < contentionPeriod
 }
 
 // Take implements checksum.Memory.
-func (m *sumMemory) Take() (block []byte) {
+func (m *checksumMemory) Take() (block []byte) {
 	if len(m.given) == 0 && len(m.fresh) == 0 || m.held >= checksum.LeastBlocks && !m.countOneMore() {
 		return nil
 	}
@@ -84,7 +86,7 @@ func (m *sumMemory) Take() (block []byte) {
 	return block
 }
 
-func (m *sumMemory) countOneMore() bool {
+func (m *checksumMemory) countOneMore() bool {
 	c, hasShare := m.cache, m.counted() >= m.share()
 	if hasShare && m.isContended() {
 		return false
@@ -99,7 +101,7 @@ func (m *sumMemory) countOneMore() bool {
 }
 
 // Give implements checksum.Memory.
-func (m *sumMemory) Give(block []byte) {
+func (m *checksumMemory) Give(block []byte) {
 	if m.counted() > 0 {
 		m.cache.used.Add(-1)
 	}
@@ -109,7 +111,7 @@ func (m *sumMemory) Give(block []byte) {
 }
 
 // giveBack returns the whole pages in a part of the arena to the system. A page may be larger than a block.
-func (m *sumMemory) giveBack(part []byte) {
+func (m *checksumMemory) giveBack(part []byte) {
 	page, from := os.Getpagesize(), int(uintptr(unsafe.Pointer(&part[0]))-uintptr(m.arena.Addr()))
 	if first, end := (from+page-1)/page*page, (from+len(part))/page*page; first < end {
 		_ = m.arena.GiveBack(first, end-first) // It stays usable if this fails.
@@ -117,7 +119,7 @@ func (m *sumMemory) giveBack(part []byte) {
 }
 
 // Surplus implements checksum.Memory.
-func (m *sumMemory) Surplus() int {
+func (m *checksumMemory) Surplus() int {
 	if !m.isContended() {
 		return 0
 	}
@@ -125,10 +127,10 @@ func (m *sumMemory) Surplus() int {
 }
 
 // Scratch implements checksum.Memory.
-func (m *sumMemory) Scratch() []byte { return m.arena.Bytes()[:scratchBlocks*checksum.BlockBytes] }
+func (m *checksumMemory) Scratch() []byte { return m.arena.Bytes()[:scratchBlocks*checksum.BlockBytes] }
 
 // leave gives up the disk's share, while the kernel may still use its memory.
-func (m *sumMemory) leave() {
+func (m *checksumMemory) leave() {
 	m.cache.used.Add(-m.counted())
 	m.cache.disks.Add(-1)
 }

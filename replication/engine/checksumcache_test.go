@@ -8,9 +8,9 @@ import (
 
 func TestSumCacheIsSharedWithinItsLimit(t *testing.T) {
 	const limit = 100
-	cache, now := NewSumCache(limit*checksum.BlockBytes), int64(1)
+	cache, now := NewChecksumCache(limit*checksum.BlockBytes), int64(1)
 	area, _ := checksum.AreaBelow(1 << 40)
-	open := func() *sumMemory {
+	open := func() *checksumMemory {
 		m, err := cache.open(area, &now, false)
 		if err != nil {
 			t.Fatal(err)
@@ -18,7 +18,7 @@ func TestSumCacheIsSharedWithinItsLimit(t *testing.T) {
 		t.Cleanup(func() { m.arena.Close() })
 		return m
 	}
-	takeAll := func(m *sumMemory) (blocks [][]byte) {
+	takeAll := func(m *checksumMemory) (blocks [][]byte) {
 		for b := m.Take(); b != nil; b = m.Take() {
 			blocks = append(blocks, b)
 		}

@@ -18,8 +18,8 @@ func (e *Engine) Command(ctx context.Context, cmd *replication.Command) (replica
 			if cmd.Kind == replication.CmdDelPeer {
 				e.forget(cmd.Peer)
 			}
-			if cmd.Kind == replication.CmdSecondary && r.Code.OK() && e.shown == 0 && e.cfg.Notebook != nil {
-				e.cfg.Notebook.noteDemotion() // If this engine has never resumed, the entries are still those of its predecessor.
+			if cmd.Kind == replication.CmdSecondary && r.Code.OK() && e.shown == 0 && e.cfg.RequestJournal != nil {
+				e.cfg.RequestJournal.noteDemotion() // If this engine has never resumed, the entries are still those of its predecessor.
 			}
 			if cmd.Kind == replication.CmdResize {
 				e.resizes--

@@ -7,14 +7,14 @@ import (
 	"sync"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // This file is the engine's part of a comparison of replicas (package compare). It passes the data in and out, and
 // computes digests in other goroutines.
 
 // comparisonState is the engine's state for comparisons.
-type lookState struct {
+type comparisonState struct {
 	turn    chan struct{}  // Has a token while a replacement is under way. All replacements share one tag.
 	hashing sync.WaitGroup // The goroutines that read payload memory.
 
@@ -24,16 +24,16 @@ type lookState struct {
 }
 
 // Compare carries out a comparison on a volume, as repair.Volume describes it.
-func (e *Engine) Look(ctx context.Context, vol int, r look.Request, data []byte) (look.Result, error) {
-	if (r.Kind == look.Data || r.Expected != nil) && (len(data) != int(r.Bytes) || len(data) == 0 || r.Bytes > r.Kind.MostBytes()) {
+func (e *Engine) Compare(ctx context.Context, vol int, r compare.Request, data []byte) (compare.Result, error) {
+	if (r.Kind == compare.Data || r.Expected != nil) && (len(data) != int(r.Bytes) || len(data) == 0 || r.Bytes > r.Kind.MaxBytes()) {
 		panic(fmt.Sprintf("engine: %d bytes of data for a comparison of %d", len(data), r.Bytes))
 	}
 	if r.Expected != nil {
 		return e.replace(ctx, vol, r, append([]byte(nil), data...))
 	}
 	read := make([]byte, len(data)) // The caller may have gone when the answer comes.
-	seen, err := call(ctx, e, func(reply chan<- look.Result) {
-		e.askForLook(vol, r, func(seen look.Result) {
+	seen, err := call(ctx, e, func(reply chan<- compare.Result) {
+		e.requestComparison(vol, r, func(seen compare.Result) {
 			if seen.Buf != 0 {
 				copy(read, e.pool.mem(seen.Buf))
 				e.free([]replication.BufID{replication.BufID(seen.Buf)})
@@ -47,64 +47,64 @@ func (e *Engine) Look(ctx context.Context, vol int, r look.Request, data []byte)
 	return seen, err
 }
 
-func (e *Engine) askForLook(vol int, r look.Request, then func(look.Result)) {
+func (e *Engine) requestComparison(vol int, r compare.Request, then func(compare.Result)) {
 	e.lastCmd++
 	e.replies[e.lastCmd] = func(reply replication.Reply) {
-		if reply.Seen == nil { // The volume has been removed.
-			reply.Seen = &look.Result{Outcome: look.NoGoodDisk}
+		if reply.Comparison == nil { // The volume has been removed.
+			reply.Comparison = &compare.Result{Outcome: compare.NoGoodDisk}
 		}
-		then(*reply.Seen)
+		then(*reply.Comparison)
 	}
-	e.event(replication.EvCommand).Cmd = &replication.Command{Kind: replication.CmdLook, ID: e.lastCmd, Vol: vol, Look: &r}
+	e.event(replication.EvCommand).Cmd = &replication.Command{Kind: replication.CmdCompare, ID: e.lastCmd, Vol: vol, Compare: &r}
 	e.step()
 }
 
 // replace carries out a comparison with a replacement, and waits for the end of its write.
-func (e *Engine) replace(ctx context.Context, vol int, r look.Request, data []byte) (look.Result, error) {
-	ended := make(chan look.Result, 1)
+func (e *Engine) replace(ctx context.Context, vol int, r compare.Request, data []byte) (compare.Result, error) {
+	ended := make(chan compare.Result, 1)
 	select {
-	case e.looks.turn <- struct{}{}:
+	case e.comparisons.turn <- struct{}{}:
 		e.box.post(func() { e.beginReplacement(vol, r, data, ended) })
 	case <-ctx.Done():
-		return look.Result{}, ctx.Err()
+		return compare.Result{}, ctx.Err()
 	case <-e.dead:
-		return look.Result{}, ErrStopped
+		return compare.Result{}, ErrStopped
 	}
 	select {
 	case seen := <-ended:
 		return seen, nil
 	case <-ctx.Done():
-		return look.Result{}, ctx.Err()
+		return compare.Result{}, ctx.Err()
 	case <-e.dead:
-		return look.Result{}, ErrStopped
+		return compare.Result{}, ErrStopped
 	}
 }
 
-func (e *Engine) beginReplacement(vol int, r look.Request, data []byte, ended chan<- look.Result) {
-	s := &e.looks
+func (e *Engine) beginReplacement(vol int, r compare.Request, data []byte, ended chan<- compare.Result) {
+	s := &e.comparisons
 	buf, mem, ok := e.pool.get(r.Bytes)
 	if !ok {
 		<-s.turn
-		ended <- look.Result{Outcome: look.Dropped}
+		ended <- compare.Result{Outcome: compare.Dropped}
 		return
 	}
 	copy(mem, data)
-	end := func(outcome look.Outcome) {
+	end := func(outcome compare.Outcome) {
 		s.buf, s.written = 0, nil
 		e.free([]replication.BufID{replication.BufID(buf)})
 		<-s.turn
-		ended <- look.Result{Outcome: outcome}
+		ended <- compare.Result{Outcome: outcome}
 	}
 	s.buf = buf
 	s.written = func(errno int32) {
 		if errno != 0 {
-			end(look.Dropped)
+			end(compare.Dropped)
 		} else {
-			end(look.Replaced)
+			end(compare.Replaced)
 		}
 	}
-	e.askForLook(vol, r, func(seen look.Result) {
-		if seen.Outcome != look.Replaced {
+	e.requestComparison(vol, r, func(seen compare.Result) {
+		if seen.Outcome != compare.Replaced {
 			end(seen.Outcome)
 		}
 	})
@@ -114,11 +114,11 @@ func (e *Engine) beginReplacement(vol int, r look.Request, data []byte, ended ch
 // MiB takes a millisecond or more, and no request should wait for that.
 func (e *Engine) hashAside(x io) {
 	data := e.pool.mem(uint32(x.buf))[:x.bytes]
-	e.looks.hashing.Go(func() {
+	e.comparisons.hashing.Go(func() {
 		sum := sha256.Sum256(data)
 		e.box.post(func() {
 			ev := e.event(replication.EvDiskDone)
-			ev.Vol, ev.ID, ev.Buf, ev.Sum, ev.Check = x.vol.vol, x.id, x.buf, sum[:], x.check()
+			ev.Vol, ev.ID, ev.Buf, ev.Digest, ev.Check = x.vol.vol, x.id, x.buf, sum[:], x.check()
 			e.step()
 		})
 	})

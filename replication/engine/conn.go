@@ -31,8 +31,8 @@ type conn struct {
 	hungry  bool   // The link asked for a buffer, and none has been freed since.
 	asleep  bool   // The link got no buffer, and has not been resumed since.
 
-	sent *sent // When recent writes were sent. It is nil before the first one.
-	said said
+	sent     *sent // When recent writes were sent. It is nil before the first one.
+	peerInfo peerInfo
 
 	watch linkWatch
 }
@@ -94,7 +94,7 @@ func (c *conn) dial() {
 	c.attempt++
 	c.dropped = false
 	if c.e.cfg.Peers == nil || c.e.stopping {
-		c.tellDown(replication.DownRefused, state.CauseConfiguration, "no way to connect")
+		c.reportDown(replication.DownRefused, state.CauseConfiguration, "no way to connect")
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -123,13 +123,13 @@ func (c *conn) dialed(attempt uint32, s *Streams, err error) {
 	switch {
 	case c.dropped:
 		_ = s.close() // The core no longer wants these streams.
-		c.tellDown(replication.DownDropped, state.CauseNone, "")
+		c.reportDown(replication.DownDropped, state.CauseNone, "")
 	case err == nil:
 		c.up(s)
 	case isRefused:
-		c.tellDown(replication.DownRefused, refused.Cause, refused.Why)
+		c.reportDown(replication.DownRefused, refused.Cause, refused.Why)
 	default:
-		c.tellDown(replication.DownNetwork, state.CauseNetwork, err.Error())
+		c.reportDown(replication.DownNetwork, state.CauseNetwork, err.Error())
 	}
 }
 
@@ -139,11 +139,11 @@ func (c *conn) up(s *Streams) {
 	link, err := c.e.cfg.Peers.Link(c.e.ring, c.node, s, c, c)
 	if err != nil {
 		c.streams, err = nil, errors.Join(err, s.close())
-		c.tellDown(replication.DownNetwork, state.CauseNetwork, err.Error())
+		c.reportDown(replication.DownNetwork, state.CauseNetwork, err.Error())
 		return
 	}
 	c.link = link
-	c.watch.retransmittedBefore, c.said.isLeaving = 0, false
+	c.watch.retransmittedBefore, c.peerInfo.isLeaving = 0, false
 	c.e.listIdlers()
 	c.paused, c.hungry, c.asleep = false, false, false
 	ev := c.e.event(replication.EvConnUp)
@@ -173,11 +173,11 @@ func (c *conn) Packet(s wire.Stream, p *wire.Packet, buf uint32) {
 		c.takeNote(p)
 		return
 	}
-	c.hears(p)
+	c.observeReceived(p)
 	ev := c.e.event(replication.EvPacket)
 	ev.Conn, ev.Stream, ev.Packet, ev.Buf = c.idx, s, p, replication.BufID(buf)
-	if alg := replication.PayloadSum(p); alg != "" && buf != 0 {
-		ev.Sum = c.e.sum(alg)(c.e.scratch[:0], c.e.pool.mem(buf)[:p.DataLen])
+	if alg := replication.PayloadDigestAlg(p); alg != "" && buf != 0 {
+		ev.Digest = c.e.digestFunc(alg)(c.e.scratch[:0], c.e.pool.mem(buf)[:p.DataLen])
 	}
 	if c.e.starting {
 		panic("engine: a link told of a packet while it was given one")
@@ -203,10 +203,10 @@ func (c *conn) Sent(cookie uint64) {
 func (c *conn) Down(r replication.Down, cause state.Cause, why string) {
 	c.link, c.streams = nil, nil
 	c.e.listIdlers()
-	c.tellDown(r, cause, why)
+	c.reportDown(r, cause, why)
 }
 
-func (c *conn) tellDown(r replication.Down, cause state.Cause, why string) {
+func (c *conn) reportDown(r replication.Down, cause state.Cause, why string) {
 	ev := c.e.event(replication.EvConnDown)
 	ev.Conn, ev.Down, ev.Cause, ev.Why = c.idx, r, cause, why
 	c.e.step()

@@ -2,32 +2,34 @@ package engine
 
 import (
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
 // This file carries the questions of a disk's Guard to the core, and the answers back.
 
 // Prospect implements checksum.Peers.
-func (s *storedSums) Prospect(d look.Doubt) look.Prospect { return s.v.e.core.Prospect(s.v.vol, d) }
+func (s *storedChecksums) Prospect(d compare.Unverified) compare.Prospect {
+	return s.v.e.core.Prospect(s.v.vol, d)
+}
 
 // Ask implements checksum.Peers.
-func (s *storedSums) Ask(q look.Question) {
+func (s *storedChecksums) Ask(q compare.Question) {
 	ev := s.v.e.event(replication.EvQuestion)
 	ev.Vol, ev.Question = s.v.vol, &q
 	s.v.e.step()
 }
 
-// ServedInDoubt implements checksum.Peers.
-func (s *storedSums) ServedInDoubt(off uint64, bytes uint32) {
-	ev := s.v.e.event(replication.EvServedInDoubt)
+// ServedUnverified implements checksum.Peers.
+func (s *storedChecksums) ServedUnverified(off uint64, bytes uint32) {
+	ev := s.v.e.event(replication.EvServedUnverified)
 	ev.Vol, ev.Sector, ev.Bytes = s.v.vol, unit.SectorsOf(off), bytes
 	s.v.e.step()
 }
 
 // hear gives the end of a question to its Guard, if that is still there.
 func (e *Engine) hear(a *replication.Answer) {
-	s := e.volume(a.Vol).sums
+	s := e.volume(a.Vol).checksums
 	if s == nil {
 		return
 	}

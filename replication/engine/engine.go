@@ -34,7 +34,7 @@ type Config struct {
 
 	// Digest returns the digest that has the given name in the Linux crypto API. It may be nil if neither
 	// online verify nor resync by checksums is configured.
-	Digest func(alg string) (SumFunc, error)
+	Digest func(alg string) (DigestFunc, error)
 
 	// Resize is called in a goroutine when a peer resizes a volume. It answers with a CmdResize that has
 	// Asked set. It may be nil if the core was made without AskSize.
@@ -42,7 +42,7 @@ type Config struct {
 
 	// AccessQuery is called in a goroutine when a request waits at a Secondary. It answers with a CmdAdmit to the given
 	// engine. It may be nil if the core was made without AskAccess.
-	Knock func(*Engine, replication.Knock)
+	AccessQuery func(*Engine, replication.AccessQuery)
 
 	// StoreVote is called, in a goroutine, to put a volume's vote on stable storage. It answers with
 	// CmdVoteStored. It is needed if the core has KeepsVotes or KeepsGeneration.
@@ -61,7 +61,7 @@ type Config struct {
 	Mismatch func(vol uint16, off uint64)
 	// NeedsBackfill is called in a goroutine when a region of a volume's disk begins to lack checksums, and needs a
 	// checksum.BackfillPage. Further such regions during a call lead to one more call.
-	SumsLack func(vol uint16)
+	NeedsBackfill func(vol uint16)
 
 	// SaveOverwritten is called in a goroutine with the crash-dirty blocks that a write of a resync is about to change.
 	// The write waits for the call, which therefore must not take long. It may be nil.
@@ -70,23 +70,23 @@ type Config struct {
 	// Note is called on the engine's thread with what a peer has given to SendNote. It must not block, and may be nil.
 	Note func(from uint8, note []byte)
 
-	SumCache   *SumCache     // The default is one of 64 MiB for this engine alone.
-	Notebook   *Notebook     // If nil, no journal is kept.
-	Now        func() int64  // A clock in ns that never goes back, and runs during a suspend. The default is the system's.
-	MaxBuffers uint32        // The payload memory, in pages of 4 KiB. The default is 2048.
-	Reserves   int           // How many connections get 1 MiB of their own. The default is 1.
-	Mailbox    int           // How many commands may wait. The default is 64.
-	Unlocked   bool          // Don't lock the payload memory; for tests without privileges.
-	Ring       uring.Options // The default is 1024 submissions and 4096 completions.
+	ChecksumCache  *ChecksumCache  // The default is one of 64 MiB for this engine alone.
+	RequestJournal *RequestJournal // If nil, no journal is kept.
+	Now            func() int64    // A clock in ns that never goes back, and runs during a suspend. The default is the system's.
+	MaxBuffers     uint32          // The payload memory, in pages of 4 KiB. The default is 2048.
+	Reserves       int             // How many connections get 1 MiB of their own. The default is 1.
+	Mailbox        int             // How many commands may wait. The default is 64.
+	Unlocked       bool            // Don't lock the payload memory; for tests without privileges.
+	Ring           uring.Options   // The default is 1024 submissions and 4096 completions.
 }
 
 // Engine is the reactor of one resource.
 type Engine struct {
-	cfg     Config
-	box     mailbox
-	tracer  tracer
-	reports reports
-	looks   lookState
+	cfg         Config
+	box         mailbox
+	tracer      tracer
+	reports     reports
+	comparisons comparisonState
 
 	left    chan struct{} // Closed when the thread is gone.
 	serving sync.RWMutex  // Locked while the engine's queues, links and ring are being closed.
@@ -105,21 +105,21 @@ type reactor struct {
 	zeros []byte
 	now   int64
 
-	vols     []*volume
-	orphans  []*lostDisk // Disks that were taken off their volumes with I/O in flight.
-	conns    [replication.MaxPeers]*conn
-	peers    []*conn // The entries of conns that are not nil.
-	pace     pace
-	lockstep lockstep
-	idlers   []idler // The links and queues.
-	ios      ios
-	starved  starved // The disk operations that wait for a buffer.
-	views    *views  // It is nil while no view is open.
-	resizes  int     // How many resizes have not been answered yet.
-	sums     digestFuncs
-	scratch  [wire.MaxDigest]byte               // Holds the digest that inspect computes.
-	replies  map[uint64]func(replication.Reply) // Who waits for the answer, by the ID of the command.
-	lastCmd  uint64
+	vols        []*volume
+	orphans     []*lostDisk // Disks that were taken off their volumes with I/O in flight.
+	conns       [replication.MaxPeers]*conn
+	peers       []*conn // The entries of conns that are not nil.
+	busyMeter   busyMeter
+	lockstep    lockstep
+	idlers      []idler // The links and queues.
+	ios         ios
+	starved     starved // The disk operations that wait for a buffer.
+	views       *views  // It is nil while no view is open.
+	resizes     int     // How many resizes have not been answered yet.
+	digestFuncs digestFuncs
+	scratch     [wire.MaxDigest]byte               // Holds the digest that inspect computes.
+	replies     map[uint64]func(replication.Reply) // Who waits for the answer, by the ID of the command.
+	lastCmd     uint64
 
 	overwrites overwrites
 
@@ -148,8 +148,8 @@ func Start(cfg Config) (*Engine, error) {
 	if cfg.MaxBuffers == 0 {
 		cfg.MaxBuffers = 2048
 	}
-	if cfg.SumCache == nil {
-		cfg.SumCache = NewSumCache(64 << 20)
+	if cfg.ChecksumCache == nil {
+		cfg.ChecksumCache = NewChecksumCache(64 << 20)
 	}
 	if cfg.Reserves == 0 {
 		cfg.Reserves = 1
@@ -161,7 +161,7 @@ func Start(cfg Config) (*Engine, error) {
 	e.core = cfg.Core
 	e.replies = map[uint64]func(replication.Reply){}
 	e.box.init(cfg.Mailbox)
-	e.looks.turn = make(chan struct{}, 1)
+	e.comparisons.turn = make(chan struct{}, 1)
 	e.tracer.init(cfg.Tracer, cfg.Reported)
 	e.reports.queue = make(chan Report, maxReports)
 	if err := e.launch(); err != nil {

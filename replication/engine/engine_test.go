@@ -420,9 +420,9 @@ func TestInspect(t *testing.T) {
 		switch ev.Kind {
 		case replication.EvRequest:
 			fx.Disk = append(fx.Disk, replication.DiskIO{Op: replication.OpRead, Sector: ev.Sector, Bytes: ev.Bytes,
-				Buf: replication.BufRef{Kind: replication.BufAlloc}, Sum: "test", Zero: true, ID: 1})
+				Buf: replication.BufRef{Kind: replication.BufAlloc}, DigestAlg: "test", Zero: true, ID: 1})
 		case replication.EvDiskDone:
-			got <- seen{string(ev.Sum), ev.Zero}
+			got <- seen{string(ev.Digest), ev.Zero}
 			fx.Complete = append(fx.Complete, replication.Completion{Errno: ev.Errno})
 			fx.Free = append(fx.Free, ev.Buf)
 		}
@@ -436,7 +436,7 @@ func TestInspect(t *testing.T) {
 		}
 		return 0
 	}
-	e := start(t, engine.Config{Core: p, Digest: func(alg string) (engine.SumFunc, error) {
+	e := start(t, engine.Config{Core: p, Digest: func(alg string) (engine.DigestFunc, error) {
 		if next++; alg != "test" || next > 1 {
 			t.Errorf("digest %q made, %d times", alg, next)
 		}

@@ -17,10 +17,10 @@ import (
 
 // An Examination is the state of a resource at one moment, with the facts that explain it.
 type Examination struct {
-	Status  *replication.Status
-	Volumes []ExaminedVolume
-	Said    map[uint8]Said         // by node-id
-	Links   map[uint8]ExaminedLink // by node-id
+	Status   *replication.Status
+	Volumes  []ExaminedVolume
+	PeerInfo map[uint8]PeerInfo     // by node-id
+	Links    map[uint8]ExaminedLink // by node-id
 }
 
 // An ExaminedLink describes the latency of a peer, and the state of the network to it.
@@ -36,22 +36,22 @@ type ExaminedVolume struct {
 	DiskWaits    time.Duration // The age of the oldest operation that the disk has not finished.
 	SlowDisk     Slowness
 	ConfirmedAgo time.Duration   // The age of ConfirmedAt, by a clock that was read after Examine was called.
-	Sums         *checksum.Stats // It is nil if the disk has no checksums.
+	Checksums    *checksum.Stats // It is nil if the disk has no checksums.
 }
 
 // PeerInfo is what a peer has last reported about itself. The engine keeps it because the core forgets it when it
 // refuses the connection, which is when an administrator needs it.
-type Said struct {
+type PeerInfo struct {
 	Protocol wire.Protocol // Zero if the peer has not sent its settings.
 	Role     state.Role
 	Changed  map[uint16]unit.Sector // By volume: how much the peer has marked as out of sync with us.
-	Volumes  map[uint16]SaidOfVolume
+	Volumes  map[uint16]PeerVolumeInfo
 	// PrimaryReturns says that the peer has lately announced an upgrade as a Primary, and is not Primary again yet.
 	PrimaryReturns bool
 }
 
 // PeerVolumeInfo is what a peer has last reported about one of its volumes.
-type SaidOfVolume struct {
+type PeerVolumeInfo struct {
 	Size unit.Sector
 	Disk state.Disk
 }
@@ -64,7 +64,7 @@ type explainer interface {
 // Examine is Status with the facts that explain it.
 func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 	return call(ctx, e, func(reply chan<- *Examination) {
-		x := &Examination{Status: e.status(), Said: map[uint8]Said{}, Links: map[uint8]ExaminedLink{}}
+		x := &Examination{Status: e.status(), PeerInfo: map[uint8]PeerInfo{}, Links: map[uint8]ExaminedLink{}}
 		var facts []replication.VolumeFacts
 		if core, ok := e.core.(explainer); ok {
 			facts = core.Facts(e.now)
@@ -73,17 +73,17 @@ func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 			for _, v := range e.vols {
 				if int(v.vol) == f.Vol {
 					x.Volumes = append(x.Volumes, ExaminedVolume{f, v.requestWaits(), v.diskWaits(), v.times.disk.lately(e.now),
-						time.Duration(e.cfg.Now() - f.ConfirmedAt), v.sumStats()})
+						time.Duration(e.cfg.Now() - f.ConfirmedAt), v.checksumStats()})
 				}
 			}
 		}
 		for _, c := range e.peers {
-			said := Said{Protocol: c.said.protocol, Role: c.said.role, Changed: map[uint16]unit.Sector{}, Volumes: maps.Clone(c.said.volumes)}
+			peerInfo := PeerInfo{Protocol: c.peerInfo.protocol, Role: c.peerInfo.role, Changed: map[uint16]unit.Sector{}, Volumes: maps.Clone(c.peerInfo.volumes)}
 			for _, v := range e.vols {
-				said.Changed[v.vol] = c.said.changed[v.vol]
+				peerInfo.Changed[v.vol] = c.peerInfo.changed[v.vol]
 			}
-			said.PrimaryReturns = e.now < c.said.returnsBy
-			x.Said[c.node] = said
+			peerInfo.PrimaryReturns = e.now < c.peerInfo.returnsBy
+			x.PeerInfo[c.node] = peerInfo
 			x.Links[c.node] = ExaminedLink{c.watch.answers.lately(e.now), c.network()}
 		}
 		reply <- x
@@ -119,11 +119,11 @@ func (v *volume) diskWaits() time.Duration {
 }
 
 // peerInfo is the data from which a connection makes its PeerInfo.
-type said struct {
+type peerInfo struct {
 	protocol wire.Protocol
 	role     state.Role
 	changed  map[uint16]unit.Sector
-	volumes  map[uint16]SaidOfVolume
+	volumes  map[uint16]PeerVolumeInfo
 
 	returnsBy int64 // Until then the peer's next daemon is expected as Primary.
 	isLeaving bool  // The peer has announced its upgrade on the present connection.
@@ -133,7 +133,7 @@ type said struct {
 const primaryAbsence = 20e9
 
 // noteVolume records the size or the disk state that a packet reports for a volume.
-func (s *said) noteVolume(p *wire.Packet) {
+func (s *peerInfo) noteVolume(p *wire.Packet) {
 	told := s.volumes[p.Volume]
 	if p.Code == wire.PState {
 		told.Disk = state.Disk(p.State.Disk())
@@ -141,46 +141,46 @@ func (s *said) noteVolume(p *wire.Packet) {
 		told.Size = p.Sizes.CSize
 	}
 	if s.volumes == nil {
-		s.volumes = map[uint16]SaidOfVolume{}
+		s.volumes = map[uint16]PeerVolumeInfo{}
 	}
 	s.volumes[p.Volume] = told
 }
 
 // notePeerInfo records what a packet of a handshake reports about the peer.
-func (c *conn) noteSaid(p *wire.Packet) {
+func (c *conn) notePeerInfo(p *wire.Packet) {
 	var bits uint64
 	switch {
 	case p.Code == wire.PSizes && p.Sizes != nil:
-		c.said.noteVolume(p)
+		c.peerInfo.noteVolume(p)
 		return
 	case p.Code == wire.PState:
-		c.said.noteVolume(p)
-		c.said.role = state.Role(p.State.Role())
-		if c.said.role == state.Primary && !c.said.isLeaving {
-			c.said.returnsBy = 0
+		c.peerInfo.noteVolume(p)
+		c.peerInfo.role = state.Role(p.State.Role())
+		if c.peerInfo.role == state.Primary && !c.peerInfo.isLeaving {
+			c.peerInfo.returnsBy = 0
 		}
 		for _, v := range c.e.vols {
 			v.degraded &^= 1 << c.node
 		}
 		return
 	case p.Code == wire.PAbsence:
-		c.said.isLeaving = true
-		if c.said.role == state.Primary {
-			c.said.returnsBy = c.e.now + primaryAbsence
+		c.peerInfo.isLeaving = true
+		if c.peerInfo.role == state.Primary {
+			c.peerInfo.returnsBy = c.e.now + primaryAbsence
 		}
 		return
 	case p.Code == wire.PProtocol && p.Protocol != nil:
-		c.said.protocol = *p.Protocol
+		c.peerInfo.protocol = *p.Protocol
 		return
 	case p.Code == wire.PUUIDs && p.UUIDs != nil:
 		bits = p.UUIDs.DirtyBits
 	case p.Code == wire.PUUIDs110 && p.UUIDs110 != nil:
 		bits = p.UUIDs110.DirtyBits
 	}
-	if c.said.changed == nil {
-		c.said.changed = map[uint16]unit.Sector{}
+	if c.peerInfo.changed == nil {
+		c.peerInfo.changed = map[uint16]unit.Sector{}
 	}
-	c.said.changed[p.Volume] = unit.Sector(bits) * unit.SectorsPerBit
+	c.peerInfo.changed[p.Volume] = unit.Sector(bits) * unit.SectorsPerBit
 }
 
 // noteDegraded records which peers were already away when this node crashed as Primary. The meta data have that only

@@ -18,26 +18,26 @@ import (
 
 // These timeouts, in ns, limit a disk operation while a command waits for the disk.
 const (
-	forcedPatience = int64(500 * time.Millisecond) // detach --force
-	letGoPatience  = int64(10 * time.Second)
-	demotePatience = int64(30 * time.Second) // A demotion was not meant to give up the disk, so it waits longer.
-	returnPatience = int64(5 * time.Second)  // The reattach of a disk that was left behind.
+	forcedDetachTimeout = int64(500 * time.Millisecond) // detach --force
+	detachTimeout       = int64(10 * time.Second)
+	demoteTimeout       = int64(30 * time.Second) // A demotion was not meant to give up the disk, so it waits longer.
+	reattachTimeout     = int64(5 * time.Second)  // The reattach of a disk that was left behind.
 )
 
 // hang holds the limits on how long a volume's disk may take for an operation.
 type hang struct {
-	timeout int64 // The option disk-timeout. 0 means no limit.
-	awaited int64 // The timeout while a command waits, or 0 if none waits.
-	looked  int64 // When the operations in flight were last checked.
+	timeout        int64 // The option disk-timeout. 0 means no limit.
+	commandTimeout int64 // The timeout while a command waits, or 0 if none waits.
+	checkedAt      int64 // When the operations in flight were last checked.
 
-	isReturning   bool // The disk was left behind before, and its attach has not been answered yet.
+	isReattaching bool // The disk was left behind before, and its attach has not been answered yet.
 	wasLeftBehind bool // The disk was given up although no administrator and no option has asked for that.
 }
 
 // limit returns the shorter of the two limits, or 0 if there is none.
 func (h *hang) limit() int64 {
-	if h.timeout == 0 || h.awaited != 0 && h.awaited < h.timeout {
-		return h.awaited
+	if h.timeout == 0 || h.commandTimeout != 0 && h.commandTimeout < h.timeout {
+		return h.commandTimeout
 	}
 	return h.timeout
 }
@@ -57,17 +57,17 @@ type renewableQueue interface {
 // lostDisk is a disk that was given up.
 type lostDisk struct {
 	Disk
-	v     *volume
-	ended chan error // Made when the disk is taken off its volume with I/O in flight.
-	sums  *uring.Mem // The memory of the disk's checksums, or nil.
+	v         *volume
+	ended     chan error // Made when the disk is taken off its volume with I/O in flight.
+	checksums *uring.Mem // The memory of the disk's checksums, or nil.
 }
 
 // Close implements Disk.
 func (l *lostDisk) Close() error {
-	if l.sums == nil {
+	if l.checksums == nil {
 		return l.Disk.Close()
 	}
-	return errors.Join(l.Disk.Close(), l.sums.Close())
+	return errors.Join(l.Disk.Close(), l.checksums.Close())
 }
 
 // Hanging is the error of a DetachDisk that took a disk off its volume while the kernel still had I/O for
@@ -149,22 +149,22 @@ func (e *Engine) setDiskLimits(cmd *replication.Command) {
 	for _, v := range e.vols {
 		switch {
 		case cmd.Kind == replication.CmdSecondary:
-			v.hang.awaited = demotePatience
+			v.hang.commandTimeout = demoteTimeout
 		case int(v.vol) != cmd.Vol:
 		case cmd.Kind == replication.CmdAttach:
-			v.hang = hang{timeout: int64(cmd.Attach.Conf.DiskTimeout) * 1e8, isReturning: v.hang.isReturning}
-			if v.hang.isReturning {
-				v.hang.awaited = returnPatience
+			v.hang = hang{timeout: int64(cmd.Attach.Conf.DiskTimeout) * 1e8, isReattaching: v.hang.isReattaching}
+			if v.hang.isReattaching {
+				v.hang.commandTimeout = reattachTimeout
 			}
 		case cmd.Kind == replication.CmdDiskOpts:
 			v.hang.timeout = int64(cmd.Disk.DiskTimeout) * 1e8
 		case cmd.Kind == replication.CmdDetach && cmd.Force:
-			v.hang.awaited = forcedPatience
-			if v.sums != nil {
-				v.sums.isClosed = true // The disk may hang, and would then stay open only to write its checksums.
+			v.hang.commandTimeout = forcedDetachTimeout
+			if v.checksums != nil {
+				v.checksums.isClosed = true // The disk may hang, and would then stay open only to write its checksums.
 			}
 		case cmd.Kind == replication.CmdDetach:
-			v.hang.awaited = letGoPatience
+			v.hang.commandTimeout = detachTimeout
 		}
 	}
 }
@@ -176,11 +176,11 @@ func (e *Engine) clearDiskLimits(cmd *replication.Command) {
 	}
 	for _, v := range e.vols {
 		if cmd.Kind == replication.CmdSecondary || cmd.Kind == replication.CmdDetach && int(v.vol) == cmd.Vol {
-			v.hang.awaited = 0
+			v.hang.commandTimeout = 0
 		}
-		if cmd.Kind == replication.CmdAttach && int(v.vol) == cmd.Vol && v.hang.isReturning {
-			v.hang.awaited, v.hang.isReturning = 0, false
-			v.tellKeptErrors()
+		if cmd.Kind == replication.CmdAttach && int(v.vol) == cmd.Vol && v.hang.isReattaching {
+			v.hang.commandTimeout, v.hang.isReattaching = 0, false
+			v.reportSavedErrors()
 		}
 	}
 }
@@ -191,7 +191,7 @@ func (v *volume) hangAt() int64 {
 	if limit == 0 || v.disk == nil || v.disk.InFlight() == 0 || v.lost() {
 		return 0
 	}
-	return v.hang.looked + limit/4
+	return v.hang.checkedAt + limit/4
 }
 
 // checkDisks checks the disks whose check is due, and gives up those that hang.
@@ -206,17 +206,17 @@ func (e *Engine) checkDisks() {
 // checkForHang gives the disk up if one of its operations has taken too long.
 func (v *volume) checkForHang() {
 	e := v.e
-	v.hang.looked = e.now
+	v.hang.checkedAt = e.now
 	for i := range e.ios.all {
 		x := &e.ios.all[i]
 		switch {
 		case !x.busy || x.vol != v || x.lost != nil:
-		case x.sums != nil && x.part == nil: // The Guard has the operation, not the disk. It waits for a peer, or for I/O that is checked itself.
+		case x.checksums != nil && x.part == nil: // The Guard has the operation, not the disk. It waits for a peer, or for I/O that is checked itself.
 			x.seen = 0
 		case x.seen == 0:
 			x.seen = e.now
 		case e.now-x.seen >= v.hang.limit():
-			v.hang.wasLeftBehind = v.hang.isReturning
+			v.hang.wasLeftBehind = v.hang.isReattaching
 			v.giveUp()
 			return
 		}
@@ -246,7 +246,7 @@ func (v *volume) giveUp() {
 	v.disk = lost
 	v.loseTrack("hangs, and was given up")
 	e.overwrites.dropWrites(v)
-	v.dropSums(lost)
+	v.dropChecksums(lost)
 	e.views.dropWrites(v)
 	d.GiveUp(func(id uint64, mem []byte) {
 		if e.views.isReading(id) || e.overwrites.reads[id] != nil {
@@ -262,7 +262,7 @@ func (v *volume) giveUp() {
 		if x := e.ios.all[i]; x.busy && x.vol == v && x.lost == nil {
 			e.ios.all[i].id, e.ios.all[i].buf, e.ios.all[i].lost = 0, 0, lost
 			if x.id != 0 { // The core knows nothing of the reads of a view.
-				v.tell(&x, errnoIO)
+				v.reportToCore(&x, errnoIO)
 			}
 		}
 	}

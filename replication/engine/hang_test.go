@@ -130,14 +130,14 @@ func TestForcedDetach(t *testing.T) {
 
 // A disk that the core leaves behind is given up at once, and so is one that hangs again while it is attached.
 func TestDiskIsLeftBehind(t *testing.T) {
-	for _, isReturning := range []bool{false, true} {
+	for _, isReattaching := range []bool{false, true} {
 		var attach uint64
 		p := &puppet{step: func(ev *replication.Event, fx *replication.Effects) {
 			switch {
 			case ev.Kind == replication.EvCommand && ev.Cmd.Kind == replication.CmdAttach:
 				attach = uint64(ev.Cmd.ID)
 				fx.Disk = append(fx.Disk, replication.DiskIO{Op: replication.OpFlush, ID: 1})
-				if !isReturning {
+				if !isReattaching {
 					fx.Trace = append(fx.Trace, replication.Transition{Kind: replication.StDiskHangs, Conn: -1})
 				}
 			case ev.Kind == replication.EvDiskDone:
@@ -153,13 +153,13 @@ func TestDiskIsLeftBehind(t *testing.T) {
 		stall := &enginetest.Stall{Lower: (&enginetest.Disk{Data: make([]byte, 4096)}).Open}
 		stall.Hang.Store(true)
 		attachDisk := e.AttachDisk
-		if isReturning {
-			attachDisk = e.AttachReturningDisk
+		if isReattaching {
+			attachDisk = e.ReattachDisk
 		}
 		check(t, attachDisk(background(t), 0, stall.Open))
 		command(t, e, &replication.Command{Kind: replication.CmdAttach, Attach: &replication.Attach{}})
 		if was, err := e.DiskWasLeftBehind(background(t), 0); !was || err != nil {
-			t.Errorf("returning: %v: the disk was not left behind: %v", isReturning, err)
+			t.Errorf("returning: %v: the disk was not left behind: %v", isReattaching, err)
 		}
 		stall.GoOn()
 		detachHanging(t, e)

@@ -24,23 +24,23 @@ import (
 //
 // Only the engine's thread uses the journal. Nothing is synced: the page cache survives the process, and a crash of the
 // machine ends the block device too.
-type Notebook struct {
-	mem     []byte
-	live    []requestEntry // The requests that this engine holds, by volume and tag.
-	carried []requestEntry // Requests that a dead engine held, and that have not come again yet.
-	left    int            // How many entries of carried are in use.
-	vols    []uint16       // The number of the volume in each group of depth entries.
-	depth   int
-	shown   []shownNote
-	unseen  []uint64      // Shown.Unseen of each entry of shown. These follow shown in the file.
-	writes  []writesNote  // The unstable writes of each entry of shown.
-	doubted []uint32      // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
-	taking  *requestEntry // The entry of live that is between begin and taken.
-	copies  noteCopies    // They protect shown, unseen, writes and suspectCaches.
+type RequestJournal struct {
+	mem           []byte
+	live          []requestEntry // The requests that this engine holds, by volume and tag.
+	carried       []requestEntry // Requests that a dead engine held, and that have not come again yet.
+	left          int            // How many entries of carried are in use.
+	vols          []uint16       // The number of the volume in each group of depth entries.
+	depth         int
+	shown         []shownEntry
+	unseen        []uint64      // Shown.Unseen of each entry of shown. These follow shown in the file.
+	writes        []writesEntry // The unstable writes of each entry of shown.
+	suspectCaches []uint32      // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
+	taking        *requestEntry // The entry of live that is between begin and taken.
+	copies        journalCopies // They protect shown, unseen, writes and suspectCaches.
 }
 
-// shownNote records in the file what applications saw of a volume.
-type shownNote struct {
+// shownEntry records in the file what applications saw of a volume.
+type shownEntry struct {
 	uuid    uint64
 	set     uint32 // The entry is valid only if this is shownSet or shownEnded.
 	vol     uint16
@@ -48,18 +48,18 @@ type shownNote struct {
 	_       uint8
 }
 
-// shownSet marks a valid shownNote. Whatever other versions have left in its place does not count.
+// shownSet marks a valid shownEntry. Whatever other versions have left in its place does not count.
 const shownSet = 0x6e776f68
 
 // shownEnded marks the last entry of a Primary that has been demoted. The next engine resumes from that entry only if
 // the demotion could not be written to the daemon's own journal.
 const shownEnded = 0x64646e65
 
-var _ [16]byte = [unsafe.Sizeof(shownNote{})]byte{}
+var _ [16]byte = [unsafe.Sizeof(shownEntry{})]byte{}
 
-// writesNote records in the file what is known of a volume's answered writes that may not be stable,
+// writesEntry records in the file what is known of a volume's answered writes that may not be stable,
 // or that a peer lacks.
-type writesNote struct {
+type writesEntry struct {
 	unstable uint32
 	lost     uint16 // 1 for Shown.WritesLost.
 	alone    uint8  // 1 for Shown.WroteAlone.
@@ -77,8 +77,8 @@ type requestEntry struct {
 
 var _ [16]byte = [unsafe.Sizeof(requestEntry{})]byte{}
 
-// fatal is the number of engines that may die with a request before it is failed.
-const fatal = 2
+// maxDeaths is the number of engines that may die with a request before it is failed.
+const maxDeaths = 2
 
 // same reports whether two entries describe the same request.
 func (x requestEntry) same(y requestEntry) bool {
@@ -86,19 +86,19 @@ func (x requestEntry) same(y requestEntry) bool {
 	return x == y
 }
 
-// OpenNotebook opens or makes the file at path, for the given number of volumes with depth tags each.
+// OpenRequestJournal opens or makes the file at path, for the given number of volumes with depth tags each.
 // crashed tells whether the last engine that used the file died by itself, and was not killed.
-func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, error) {
+func OpenRequestJournal(path string, volumes, depth int, crashed bool) (*RequestJournal, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("request journal: %w", err)
 	}
 	slots := volumes * depth
-	notes := volumes * int(unsafe.Sizeof(shownNote{}))
+	notes := volumes * int(unsafe.Sizeof(shownEntry{}))
 	unseenAt := notes + 2*slots*int(unsafe.Sizeof(requestEntry{}))
 	writesAt := unseenAt + volumes*8
-	doubtedAt := writesAt + volumes*int(unsafe.Sizeof(writesNote{}))
-	copiesAt := doubtedAt + volumes*4
+	suspectAt := writesAt + volumes*int(unsafe.Sizeof(writesEntry{}))
+	copiesAt := suspectAt + volumes*4
 	guarded := notes + copiesAt - unseenAt
 	size := copiesAt + copiesSize(guarded)
 	copied, isLost := readCopies(f, guarded)
@@ -110,12 +110,12 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 		return nil, fmt.Errorf("map request journal %s: %w", path, err)
 	}
 	all := unsafe.Slice((*requestEntry)(unsafe.Pointer(&mem[notes])), 2*slots)
-	n := &Notebook{mem: mem, live: all[:slots], carried: all[slots:], depth: depth,
-		shown:   unsafe.Slice((*shownNote)(unsafe.Pointer(&mem[0])), volumes),
-		unseen:  unsafe.Slice((*uint64)(unsafe.Pointer(&mem[unseenAt])), volumes),
-		writes:  unsafe.Slice((*writesNote)(unsafe.Pointer(&mem[writesAt])), volumes),
-		doubted: unsafe.Slice((*uint32)(unsafe.Pointer(&mem[doubtedAt])), volumes)}
-	n.copies = noteCopies{guarded: [2][]byte{mem[:notes], mem[unseenAt:copiesAt]}, both: mem[copiesAt:], wereLost: isLost}
+	n := &RequestJournal{mem: mem, live: all[:slots], carried: all[slots:], depth: depth,
+		shown:         unsafe.Slice((*shownEntry)(unsafe.Pointer(&mem[0])), volumes),
+		unseen:        unsafe.Slice((*uint64)(unsafe.Pointer(&mem[unseenAt])), volumes),
+		writes:        unsafe.Slice((*writesEntry)(unsafe.Pointer(&mem[writesAt])), volumes),
+		suspectCaches: unsafe.Slice((*uint32)(unsafe.Pointer(&mem[suspectAt])), volumes)}
+	n.copies = journalCopies{guarded: [2][]byte{mem[:notes], mem[unseenAt:copiesAt]}, both: mem[copiesAt:], wereLost: isLost}
 	n.copies.restore(copied)
 	for i := range n.carried {
 		if n.carried[i].op != 0 {
@@ -130,7 +130,7 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 }
 
 // blame counts a death against each request that the last engine held.
-func (n *Notebook) blame() {
+func (n *RequestJournal) blame() {
 	for i := range n.live {
 		if n.live[i].op != 0 {
 			n.live[i].deaths++
@@ -140,7 +140,7 @@ func (n *Notebook) blame() {
 
 // carry keeps x until the request comes again. If there is no room, x is dropped; this is not worth an
 // error.
-func (n *Notebook) carry(x requestEntry) {
+func (n *RequestJournal) carry(x requestEntry) {
 	for i := range n.carried {
 		if n.carried[i].op == 0 {
 			n.carried[i] = x
@@ -152,7 +152,7 @@ func (n *Notebook) carry(x requestEntry) {
 
 // slotOf returns the index at which the entries of a volume begin, and assigns one if needed. It returns -1 if there is
 // no room.
-func (n *Notebook) place(vol uint16) int {
+func (n *RequestJournal) slotOf(vol uint16) int {
 	for i, v := range n.vols {
 		if v == vol {
 			return i * n.depth
@@ -166,7 +166,7 @@ func (n *Notebook) place(vol uint16) int {
 }
 
 // begin records a request of the volume whose entries begin at place, and reports whether the request may be tried.
-func (n *Notebook) begin(place int, vol uint16, r *Request) bool {
+func (n *RequestJournal) begin(place int, vol uint16, r *Request) bool {
 	if place < 0 || int(r.Tag) >= n.depth {
 		return true
 	}
@@ -175,7 +175,7 @@ func (n *Notebook) begin(place int, vol uint16, r *Request) bool {
 		x.deaths = n.recall(x)
 	}
 	n.live[place+int(r.Tag)] = x
-	if x.deaths >= fatal {
+	if x.deaths >= maxDeaths {
 		return false
 	}
 	n.taking = &n.live[place+int(r.Tag)]
@@ -183,11 +183,11 @@ func (n *Notebook) begin(place int, vol uint16, r *Request) bool {
 }
 
 // taken notes that the engine has survived taking the request that began last.
-func (n *Notebook) taken() { n.taking = nil }
+func (n *RequestJournal) taken() { n.taking = nil }
 
 // blameOnlyTaken is called when the engine panics. If the engine was just taking in a request, only that
 // request is left to be blamed.
-func (n *Notebook) blameOnlyTaken() {
+func (n *RequestJournal) blameOnlyTaken() {
 	if n.taking == nil {
 		return
 	}
@@ -198,7 +198,7 @@ func (n *Notebook) blameOnlyTaken() {
 }
 
 // recall returns how many engines have died with the request x, and removes x from carried.
-func (n *Notebook) recall(x requestEntry) uint8 {
+func (n *RequestJournal) recall(x requestEntry) uint8 {
 	for i := range n.carried {
 		if c := &n.carried[i]; c.same(x) {
 			deaths := c.deaths
@@ -211,7 +211,7 @@ func (n *Notebook) recall(x requestEntry) uint8 {
 }
 
 // end clears the entry of a tag.
-func (n *Notebook) end(place int, tag uint16) {
+func (n *RequestJournal) end(place int, tag uint16) {
 	if place >= 0 && int(tag) < n.depth {
 		n.live[place+int(tag)].op = 0
 	}
@@ -219,7 +219,7 @@ func (n *Notebook) end(place int, tag uint16) {
 
 // clearLive clears the entries of an engine without counting a death against them. The requests will come again, and
 // those that already have deaths against them are carried.
-func (n *Notebook) clearLive() {
+func (n *RequestJournal) clearLive() {
 	for i := range n.live {
 		if x := n.live[i]; x.op != 0 && x.deaths > 0 {
 			n.carry(x)
@@ -230,7 +230,7 @@ func (n *Notebook) clearLive() {
 
 // noteShown records what applications see of the volume with the index i. If the file has no room for that volume,
 // nothing is recorded, and the next engine has only the daemon's own journal.
-func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
+func (n *RequestJournal) noteShown(i int, vol uint16, is replication.Shown) {
 	if i >= len(n.shown) {
 		return
 	}
@@ -245,12 +245,12 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 		x.set = 0
 	}
 	var strayed uint8
-	if is.Strayed {
+	if is.DiskLacksWrites {
 		strayed = 1
 	}
 	x.vol, x.uuid, x.strayed = vol, is.UUID, strayed
 	n.unseen[i] = is.Unseen
-	writes := writesNote{unstable: is.Unstable}
+	writes := writesEntry{unstable: is.Unstable}
 	if is.WritesLost {
 		writes.lost = 1
 	}
@@ -266,7 +266,7 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 }
 
 // clearShownFrom notes that applications see nothing of the volumes from the index i on.
-func (n *Notebook) clearShownFrom(i int) {
+func (n *RequestJournal) clearShownFrom(i int) {
 	for ; i < len(n.shown); i++ {
 		n.shown[i].set = 0
 	}
@@ -274,7 +274,7 @@ func (n *Notebook) clearShownFrom(i int) {
 }
 
 // noteDemotion marks the entries as those of a former Primary.
-func (n *Notebook) noteDemotion() {
+func (n *RequestJournal) noteDemotion() {
 	for i := range n.shown {
 		if x := &n.shown[i]; x.set == shownSet {
 			x.set = shownEnded
@@ -285,16 +285,16 @@ func (n *Notebook) noteDemotion() {
 
 // WasPrimary reports whether the last engine was Primary when it died. Call it before an engine is started with this
 // journal.
-func (n *Notebook) WasPrimary() bool {
-	return slices.ContainsFunc(n.shown, func(x shownNote) bool { return x.set == shownSet })
+func (n *RequestJournal) WasPrimary() bool {
+	return slices.ContainsFunc(n.shown, func(x shownEntry) bool { return x.set == shownSet })
 }
 
 // ForgetShown drops what applications saw. Call it before an engine is started that will not resume as Primary.
-func (n *Notebook) ForgetShown() { n.clearShownFrom(0) }
+func (n *RequestJournal) ForgetShown() { n.clearShownFrom(0) }
 
 // Shown returns what applications saw of the volumes when the last engine died, or when it was last demoted. Call it
 // before an engine is started with this journal.
-func (n *Notebook) Shown() map[int]replication.Shown {
+func (n *RequestJournal) Shown() map[int]replication.Shown {
 	m := map[int]replication.Shown{}
 	for _, mark := range []uint32{shownEnded, shownSet} {
 		for i, x := range n.shown {
@@ -306,22 +306,22 @@ func (n *Notebook) Shown() map[int]replication.Shown {
 	return m
 }
 
-func (n *Notebook) shownAt(i int) replication.Shown {
+func (n *RequestJournal) shownAt(i int) replication.Shown {
 	x, writes := n.shown[i], n.writes[i]
-	return replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0, Unseen: n.unseen[i],
+	return replication.Shown{UUID: x.uuid, DiskLacksWrites: x.strayed != 0, Unseen: n.unseen[i],
 		Unstable: writes.unstable, WritesLost: writes.lost != 0, WroteAlone: writes.alone != 0, Added: writes.added != 0}
 }
 
 // noteCache records whether a volume's disk is trusted to have lost no cache. If the file has no room for another
 // suspect cache, the next engine trusts that cache.
-func (n *Notebook) noteCache(x replication.CacheNote) {
+func (n *RequestJournal) noteCache(x replication.CacheNote) {
 	entry := uint32(x.Vol) + 1
-	noted, free := slices.Index(n.doubted, entry), slices.Index(n.doubted, 0)
+	noted, free := slices.Index(n.suspectCaches, entry), slices.Index(n.suspectCaches, 0)
 	switch {
-	case x.Kept && noted >= 0:
-		n.doubted[noted] = 0
-	case !x.Kept && noted < 0 && free >= 0:
-		n.doubted[free] = entry
+	case x.Trusted && noted >= 0:
+		n.suspectCaches[noted] = 0
+	case !x.Trusted && noted < 0 && free >= 0:
+		n.suspectCaches[free] = entry
 	default:
 		return
 	}
@@ -329,9 +329,9 @@ func (n *Notebook) noteCache(x replication.CacheNote) {
 }
 
 // noteSuspectCaches records those of the caches that may have been lost.
-func (n *Notebook) noteDoubts(caches []replication.CacheNote) {
+func (n *RequestJournal) noteSuspectCaches(caches []replication.CacheNote) {
 	for _, x := range caches {
-		if !x.Kept {
+		if !x.Trusted {
 			n.noteCache(x)
 		}
 	}
@@ -340,8 +340,8 @@ func (n *Notebook) noteDoubts(caches []replication.CacheNote) {
 // SuspectCaches returns the volumes whose last replication.CacheNote was not Trusted. The cache of every other volume
 // that the last engine had is trusted, even if that engine was of a version without such entries. Call it before an
 // engine is started with this journal.
-func (n *Notebook) DoubtedCaches() (vols []int) {
-	for _, entry := range n.doubted {
+func (n *RequestJournal) SuspectCaches() (vols []int) {
+	for _, entry := range n.suspectCaches {
 		if entry != 0 {
 			vols = append(vols, int(entry-1))
 		}
@@ -350,7 +350,7 @@ func (n *Notebook) DoubtedCaches() (vols []int) {
 }
 
 // WasDamaged reports whether the last engine's entries about its volumes were lost. Every cache is suspect then.
-func (n *Notebook) WasDamaged() bool { return n.copies.wereLost }
+func (n *RequestJournal) WasDamaged() bool { return n.copies.wereLost }
 
 // Close unmaps the file, and leaves its contents as they are. The engine must have ended.
-func (n *Notebook) Close() error { return unix.Munmap(n.mem) }
+func (n *RequestJournal) Close() error { return unix.Munmap(n.mem) }

@@ -11,7 +11,7 @@ import (
 //
 // The copies are at the end of the file. A file of release 0.4 has none, and its entries count as they are. The entries
 // of requests have no copy, because they change too often. A damaged one can at worst fail its own request.
-type noteCopies struct {
+type journalCopies struct {
 	guarded  [2][]byte // The entries at their usual offsets.
 	both     []byte    // Each half has copyMark, the checksum of the entries, and the entries.
 	wereLost bool      // The file had copies, and neither was intact.
@@ -49,7 +49,7 @@ func readCopies(f *os.File, guarded int) (notes []byte, areLost bool) {
 
 // restore overwrites the entries with those from readCopies. The entries themselves are used only in a file that had no
 // copies.
-func (s *noteCopies) restore(notes []byte) {
+func (s *journalCopies) restore(notes []byte) {
 	switch {
 	case notes != nil:
 		copy(s.guarded[1], notes[copy(s.guarded[0], notes):])
@@ -61,7 +61,7 @@ func (s *noteCopies) restore(notes []byte) {
 }
 
 // renew updates both copies. It is called after each change of the guarded entries.
-func (s *noteCopies) renew() {
+func (s *journalCopies) renew() {
 	sum := crc32.Update(crc32.ChecksumIEEE(s.guarded[0]), crc32.IEEETable, s.guarded[1])
 	for _, one := range [][]byte{s.both[:len(s.both)/2], s.both[len(s.both)/2:]} {
 		copy(one[copyHead+copy(one[copyHead:], s.guarded[0]):], s.guarded[1])

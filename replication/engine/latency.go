@@ -94,7 +94,7 @@ type sent [256]struct {
 }
 
 // observeSent records when a write is sent.
-func (c *conn) sends(p *wire.Packet) {
+func (c *conn) observeSent(p *wire.Packet) {
 	switch p.Code {
 	case wire.PData, wire.PTrim, wire.PZeroes:
 		if c.sent == nil {
@@ -106,11 +106,11 @@ func (c *conn) sends(p *wire.Packet) {
 }
 
 // observeReceived measures the latency of a write's acknowledgement, and records what the peer reports about itself.
-func (c *conn) hears(p *wire.Packet) {
+func (c *conn) observeReceived(p *wire.Packet) {
 	switch p.Code {
 	case wire.PRecvAck, wire.PWriteAck, wire.PRSWriteAck, wire.PWriteAckInSync:
 	case wire.PProtocol, wire.PSizes, wire.PState, wire.PUUIDs, wire.PUUIDs110, wire.PAbsence:
-		c.noteSaid(p)
+		c.notePeerInfo(p)
 		return
 	default:
 		return

@@ -20,8 +20,8 @@ func BenchmarkLatency(b *testing.B) {
 		r.Tag = uint16(i % 128)
 		v.times.begin(&r, e.now)
 		data.BlockID, ack.BlockID = i, i
-		c.sends(&data)
-		c.hears(&ack)
+		c.observeSent(&data)
+		c.observeReceived(&ack)
 		v.times.end(r.Tag, e.now)
 	}
 }

@@ -19,7 +19,7 @@ func (e *Engine) leaveDisksBehind(trace []replication.Transition) {
 		e.box.self(func() { // giveUp steps the core, whose effects are still being carried out now.
 			if hung != nil && v.disk == hung && !v.lost() {
 				v.hang.wasLeftBehind = true
-				v.keepListedErrors()
+				v.saveListedErrors()
 				v.giveUp()
 			}
 		})
@@ -34,6 +34,6 @@ func (e *Engine) DiskWasLeftBehind(ctx context.Context, vol uint16) (bool, error
 
 // ReattachDisk is AttachDisk for a disk that was left behind. No administrator watches the CmdAttach that follows, so
 // the disk is left behind again if it hangs meanwhile.
-func (e *Engine) AttachReturningDisk(ctx context.Context, vol uint16, open OpenDisk) error {
+func (e *Engine) ReattachDisk(ctx context.Context, vol uint16, open OpenDisk) error {
 	return e.attachDisk(ctx, vol, open, true)
 }

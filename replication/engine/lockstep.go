@@ -11,23 +11,23 @@ import (
 // answered only when the disk and all peers have done it, so the thread need not wake for each of these
 // completions. If another request does arrive meanwhile, it waits 5 ms at most, and ends the lockstep.
 type lockstep struct {
-	alone  uint32 // How many requests in a row have found no other request in flight.
-	owned  uint32
-	awaits uint32 // How many acks the write of this turn waits for, besides its disk.
+	alone    uint32 // How many requests in a row have found no other request in flight.
+	inFlight uint32
+	awaits   uint32 // How many acks the write of this turn waits for, besides its disk.
 }
 
 // lockstepAfter is how many requests in a row must come alone before we assume a lockstep.
 const lockstepAfter = 64
 
 func (l *lockstep) begin() {
-	if l.owned++; l.owned > 1 {
+	if l.inFlight++; l.inFlight > 1 {
 		l.alone = 0
 	} else if l.alone < lockstepAfter {
 		l.alone++
 	}
 }
 
-func (l *lockstep) end() { l.owned-- }
+func (l *lockstep) end() { l.inFlight-- }
 
 // starts counts the acks to wait for if the effects are a single write of such an application.
 func (l *lockstep) starts(fx *replication.Effects) {

@@ -22,14 +22,14 @@ func (e *Engine) turn() {
 	if e.views != nil {
 		e.views.step()
 	}
-	e.tickSums()
+	e.tickChecksums()
 	e.tick()
 	e.settle()
 	e.refresh()
 	e.wait()
 	before := e.now
 	e.now = e.cfg.Now()
-	e.pace.turned(e.now-before, e.ring.Dispatch())
+	e.busyMeter.turned(e.now-before, e.ring.Dispatch())
 }
 
 // tick gives the core an EvTick if its timer is due.
@@ -49,7 +49,7 @@ func (e *Engine) wait() {
 		e.waker.Awake()
 		timeout = 0
 	}
-	w := uring.Wait{Sure: e.lockstep.awaits, Timeout: timeout, Busy: e.pace.busy()}
+	w := uring.Wait{Sure: e.lockstep.awaits, Timeout: timeout, Busy: e.busyMeter.busy()}
 	for _, x := range e.idlers {
 		w.Sure += x.Idle()
 	}
@@ -85,7 +85,7 @@ func (e *Engine) timeout() time.Duration {
 		next = s.checkAt
 	}
 	for _, v := range e.vols {
-		for _, at := range [...]int64{v.giveBackAt(), v.hangAt(), v.sumsAt()} {
+		for _, at := range [...]int64{v.giveBackAt(), v.hangAt(), v.checksumsAt()} {
 			if at != 0 && (next == 0 || at < next) {
 				next = at
 			}
@@ -107,7 +107,7 @@ func (e *Engine) event(kind replication.EventKind) *replication.Event {
 // because the effects are valid only until the next step.
 func (e *Engine) step() {
 	if e.starting {
-		e.ev.Sum = slices.Clone(e.ev.Sum) // The next digest overwrites e.scratch.
+		e.ev.Digest = slices.Clone(e.ev.Digest) // The next digest overwrites e.scratch.
 		e.later = append(e.later, e.ev)
 		return
 	}
@@ -144,19 +144,19 @@ func (e *Engine) carryOut(fx *replication.Effects) {
 	case !e.stopping || !e.handsOver:
 		e.noteForSuccessor(fx)
 		e.start(fx)
-	case e.cfg.Notebook != nil:
-		e.cfg.Notebook.noteDoubts(fx.Caches)
+	case e.cfg.RequestJournal != nil:
+		e.cfg.RequestJournal.noteSuspectCaches(fx.Caches)
 	}
 }
 
 // noteForSuccessor writes into the journal what applications see of the volumes, and what is known of the disks'
 // caches. It runs before any request is completed, and any packet is sent, that depends on this.
 func (e *Engine) noteForSuccessor(fx *replication.Effects) {
-	n := e.cfg.Notebook
+	n := e.cfg.RequestJournal
 	if n == nil {
 		return
 	}
-	n.noteDoubts(fx.Caches)
+	n.noteSuspectCaches(fx.Caches)
 	shown := 0
 	for {
 		vol, is, ok := e.core.Shown(shown)
@@ -175,7 +175,7 @@ func (e *Engine) noteForSuccessor(fx *replication.Effects) {
 	}
 	e.shown = shown
 	for i, x := range fx.Caches { // A cache is marked as trusted last, when the journal has the consequences of the suspicion.
-		if x.Kept && !slices.Contains(fx.Caches[i:], replication.CacheNote{Vol: x.Vol}) {
+		if x.Trusted && !slices.Contains(fx.Caches[i:], replication.CacheNote{Vol: x.Vol}) {
 			n.noteCache(x)
 		}
 	}
@@ -198,7 +198,7 @@ func (e *Engine) stop() {
 	e.stopping, e.lockstep.awaits = true, 0
 	e.views.fail(nil, errViewOutlived)
 	for _, v := range e.vols {
-		v.hang.awaited = letGoPatience
+		v.hang.commandTimeout = detachTimeout
 	}
 	for _, c := range e.peers {
 		c.end(replication.ConnDrop, "the engine stops")

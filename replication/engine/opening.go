@@ -19,7 +19,7 @@ const openingBytes = 1 + 2 + 8
 // prepare opens the region of a coming write. It notifies the peers only if the region was closed here, because the
 // same writes open the regions on all disks.
 func (e *Engine) prepare(w replication.ComingWrite) {
-	if s := e.volume(w.Vol).sums; s == nil || !s.guard.Prepare(w.Sector.Bytes()) {
+	if s := e.volume(w.Vol).checksums; s == nil || !s.guard.Prepare(w.Sector.Bytes()) {
 		return
 	}
 	note := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16([]byte{TopicOpening}, w.Vol), w.Sector.Bytes())
@@ -35,8 +35,8 @@ func (e *Engine) takeOpening(note []byte) {
 		return
 	}
 	for _, v := range e.vols {
-		if v.vol == binary.BigEndian.Uint16(note[1:]) && v.sums != nil && !v.sums.isClosed && !v.lost() {
-			v.sums.guard.Prepare(binary.BigEndian.Uint64(note[3:]))
+		if v.vol == binary.BigEndian.Uint16(note[1:]) && v.checksums != nil && !v.checksums.isClosed && !v.lost() {
+			v.checksums.guard.Prepare(binary.BigEndian.Uint64(note[3:]))
 		}
 	}
 }

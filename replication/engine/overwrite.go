@@ -40,7 +40,7 @@ type overwrite struct {
 
 // holdsForSaving reports whether a write has to wait. It is then given to its disk later.
 func (e *Engine) holdsForSaving(id uint64, v *volume, d *replication.DiskIO, mem []byte) bool {
-	if d.Guessed == 0 || e.cfg.SaveOverwritten == nil || v.lost() {
+	if d.CrashDirty == 0 || e.cfg.SaveOverwritten == nil || v.lost() {
 		return false
 	}
 	s := &e.overwrites
@@ -132,7 +132,7 @@ func (w *overwrite) compare() {
 		if w.data != nil {
 			next = w.data[at:][:len(old)]
 		}
-		if w.io.Guessed&(1<<(at/piece)) != 0 && !bytes.Equal(old, next) {
+		if w.io.CrashDirty&(1<<(at/piece)) != 0 && !bytes.Equal(old, next) {
 			w.differing = append(w.differing, Overwritten{w.io.Sector.Bytes() + uint64(at), bytes.Clone(old), bytes.Clone(next)})
 		}
 		at += unit.BlockSize
@@ -152,7 +152,7 @@ func (s *overwrites) dropWrites(v *volume) {
 	for id, w := range s.held {
 		if w.v == v {
 			delete(s.held, id)
-			w.data, w.io.Guessed = nil, 0
+			w.data, w.io.CrashDirty = nil, 0
 			v.DiskDone(id, errnoIO)
 		}
 	}

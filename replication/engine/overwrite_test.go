@@ -19,13 +19,13 @@ type overwriter struct {
 	done   chan int32
 }
 
-func startOverwriter(t *testing.T, guessed uint64, open engine.OpenDisk) *overwriter {
+func startOverwriter(t *testing.T, crashDirty uint64, open engine.OpenDisk) *overwriter {
 	o := &overwriter{saving: make(chan []engine.Overwritten, 1), saved: make(chan struct{}), done: make(chan int32, 1)}
 	core := &puppet{step: func(ev *replication.Event, fx *replication.Effects) {
 		if ev.Kind == replication.EvDiskDone {
 			o.done <- ev.Errno
 		} else if answered(ev, fx) && ev.Cmd.Kind == replication.CmdResumeIO {
-			fx.Disk = append(fx.Disk, replication.DiskIO{Op: replication.OpWriteZeroes, Bytes: 8 << 12, Guessed: guessed, ID: 1})
+			fx.Disk = append(fx.Disk, replication.DiskIO{Op: replication.OpWriteZeroes, Bytes: 8 << 12, CrashDirty: crashDirty, ID: 1})
 		}
 	}}
 	o.Engine = start(t, engine.Config{Core: core, SaveOverwritten: func(_ uint16, blocks []engine.Overwritten) {

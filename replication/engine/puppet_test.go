@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/engine"
-	"github.com/urbd/urbd/replication/look"
 )
 
 // puppet is a core that does what a test says. Its fields belong to the
@@ -49,7 +49,7 @@ func (p *puppet) Shown(int) (uint16, replication.Shown, bool) { return 0, replic
 func (p *puppet) Status() *replication.Status                 { return &replication.Status{Name: "puppet"} }
 func (p *puppet) TradesNotes(uint8) bool                      { return true }
 
-func (p *puppet) Prospect(uint16, look.Doubt) look.Prospect { return look.Prospect{} }
+func (p *puppet) Prospect(uint16, compare.Unverified) compare.Prospect { return compare.Prospect{} }
 
 func (p *puppet) ConnOf(n uint8) (replication.ConnIndex, bool) {
 	for i, x := range p.peers {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -16,7 +16,7 @@ const (
 	// progressMattersAfter is the age in ns from which the parts of an operation are told to the core.
 	progressMattersAfter = 100e6
 	// maxSavedErrors keeps a disk whose whole queue has timed out from using up its error budget.
-	mostKeptErrors = 32
+	maxSavedErrors = 32
 )
 
 // DiskProgress implements disk.Watcher.
@@ -30,42 +30,42 @@ func (v *volume) DiskProgress(id uint64) {
 
 // ReadFailed implements disk.Watcher.
 func (v *volume) ReadFailed(id uint64, off, n uint64) {
-	s := look.Span{From: unit.SectorsOf(off), End: unit.SectorsOf(off + n)}
+	s := compare.Span{From: unit.SectorsOf(off), End: unit.SectorsOf(off + n)}
 	switch x := &v.e.ios.all[id]; {
 	case x.meta: // The read was for checksums.
 	case x.lost != nil:
-		v.keepError(s)
+		v.saveError(s)
 	case v.e.now-x.begun >= replication.SlowError:
-		v.tellSlowError(s)
+		v.reportSlowError(s)
 	}
 }
 
-func (v *volume) keepError(s look.Span) {
-	if len(v.keptErrors) < mostKeptErrors && !slices.Contains(v.keptErrors, s) {
-		v.keptErrors = append(v.keptErrors, s)
+func (v *volume) saveError(s compare.Span) {
+	if len(v.savedErrors) < maxSavedErrors && !slices.Contains(v.savedErrors, s) {
+		v.savedErrors = append(v.savedErrors, s)
 	}
 }
 
 // saveListedErrors saves the bad ranges that the core has listed for a disk that is about to be left behind. It leaves
 // room for the errors that are yet to come.
-func (v *volume) keepListedErrors() {
-	v.keptErrors = nil
+func (v *volume) saveListedErrors() {
+	v.savedErrors = nil
 	for _, d := range v.e.status().Devices {
 		if d.Vol == int(v.vol) {
-			v.keptErrors = slices.Clone(d.Unreadable[:min(len(d.Unreadable), mostKeptErrors/2)])
+			v.savedErrors = slices.Clone(d.Unreadable[:min(len(d.Unreadable), maxSavedErrors/2)])
 		}
 	}
 }
 
 // reportSavedErrors gives the saved errors to the core after a reattach. If the reattach has failed, the core ignores
 // them.
-func (v *volume) tellKeptErrors() {
-	for _, s := range v.keptErrors {
-		v.tellSlowError(s)
+func (v *volume) reportSavedErrors() {
+	for _, s := range v.savedErrors {
+		v.reportSlowError(s)
 	}
 }
 
-func (v *volume) tellSlowError(s look.Span) {
+func (v *volume) reportSlowError(s compare.Span) {
 	ev := v.e.event(replication.EvSlowReadError)
 	ev.Vol, ev.Sector, ev.Bytes = v.vol, s.From, uint32((s.End - s.From).Bytes())
 	v.e.step()

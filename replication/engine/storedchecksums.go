@@ -18,58 +18,58 @@ const (
 	// asked is set in the ID of a request that has no entry in ios, because the core knows nothing of it.
 	asked = 1 << 63
 
-	mismatchToldEvery = int64(time.Second)
+	mismatchReportInterval = int64(time.Second)
 )
 
-// ErrNoSums says that a volume has no disk that keeps sums.
-var ErrNoSums = errors.New("the volume has no disk with checksums")
+// ErrNoChecksums says that a volume has no disk that keeps sums.
+var ErrNoChecksums = errors.New("the volume has no disk with checksums")
 
-// storedSums is the Host of a disk's Guard.
-type storedSums struct {
+// storedChecksums is the Host of a disk's Guard.
+type storedChecksums struct {
 	v      *volume
 	guard  *checksum.Guard
-	memory *sumMemory
+	memory *checksumMemory
 
-	askers    map[uint64]func(checksum.Result)
-	lastAsked uint64
-	stopped   []chan<- error
-	toldAt    int64       // When Config.Mismatch was last called.
-	isLackDue atomic.Bool // A goroutine is about to call Config.SumsLack.
-	isClosed  bool        // The disk is being detached, and the Guard has had its last chance to close regions.
+	waiters           map[uint64]func(checksum.Result)
+	lastAsked         uint64
+	stopped           []chan<- error
+	reportedAt        int64       // When Config.Mismatch was last called.
+	isBackfillCallDue atomic.Bool // A goroutine is about to call Config.NeedsBackfill.
+	isClosed          bool        // The disk is being detached, and the Guard has had its last chance to close regions.
 }
 
 // StartChecksums makes all further I/O of a volume's disk update and verify checksums. The caller must store the plan's
 // epoch in the superblock before any data are written.
-func (e *Engine) StartSums(ctx context.Context, vol uint16, p checksum.Plan) error {
+func (e *Engine) StartChecksums(ctx context.Context, vol uint16, p checksum.Plan) error {
 	return e.runOnThread(ctx, func() error {
 		v := e.anyVolume(vol)
-		if v.disk == nil || v.lost() || v.sums != nil {
+		if v.disk == nil || v.lost() || v.checksums != nil {
 			return fmt.Errorf("volume %d has no disk, or one that keeps checksums already", vol)
 		}
-		memory, err := e.cfg.SumCache.open(p.Area, &e.now, !e.cfg.Unlocked)
+		memory, err := e.cfg.ChecksumCache.open(p.Area, &e.now, !e.cfg.Unlocked)
 		if err != nil {
 			return err
 		}
-		v.sums = &storedSums{v: v, memory: memory, askers: map[uint64]func(checksum.Result){}}
-		v.sums.guard = checksum.New(p, v.sums, memory)
+		v.checksums = &storedChecksums{v: v, memory: memory, waiters: map[uint64]func(checksum.Result){}}
+		v.checksums.guard = checksum.New(p, v.checksums, memory)
 		return nil
 	})
 }
 
 // StopChecksums turns off the checksums of a volume's disk, if it has any. The caller must have removed their epoch
 // from the stable superblock. Their area is free when StopChecksums returns without an error.
-func (e *Engine) StopSums(ctx context.Context, vol uint16) error {
+func (e *Engine) StopChecksums(ctx context.Context, vol uint16) error {
 	err, failed := call(ctx, e, func(reply chan<- error) {
 		v := e.anyVolume(vol)
-		s := v.sums
+		s := v.checksums
 		if s == nil {
 			reply <- nil
 			return
 		}
 		s.stopped = append(s.stopped, reply)
 		s.guard.Stop(func() {
-			if v.sums == s {
-				v.sums = nil
+			if v.checksums == s {
+				v.checksums = nil
 				s.end(s.memory.arena.Close())
 			}
 		})
@@ -80,11 +80,11 @@ func (e *Engine) StopSums(ctx context.Context, vol uint16) error {
 // MoveChecksums moves the checksums of a volume's disk to the area of a plan, which lies at a higher offset. Reads are
 // still verified meanwhile. The stable superblock must have no epoch during the move, and the caller stores the plan's
 // epoch after a success.
-func (e *Engine) MoveSums(ctx context.Context, vol uint16, to checksum.Plan) error {
+func (e *Engine) MoveChecksums(ctx context.Context, vol uint16, to checksum.Plan) error {
 	err, failed := call(ctx, e, func(reply chan<- error) {
-		s := e.anyVolume(vol).sums
+		s := e.anyVolume(vol).checksums
 		if s == nil {
-			reply <- ErrNoSums
+			reply <- ErrNoChecksums
 			return
 		}
 		id := s.await(func(r checksum.Result) {
@@ -100,11 +100,11 @@ func (e *Engine) MoveSums(ctx context.Context, vol uint16, to checksum.Plan) err
 }
 
 // SettleChecksums writes the cached checksums of all disks while I/O goes on, so that a later detach is quick.
-func (e *Engine) SettleSums(ctx context.Context) error {
+func (e *Engine) SettleChecksums(ctx context.Context) error {
 	settled, err := call(ctx, e, func(reply chan<- []chan struct{}) {
 		var all []chan struct{}
 		for _, v := range e.vols {
-			if s := v.sums; s != nil {
+			if s := v.checksums; s != nil {
 				done := make(chan struct{})
 				all = append(all, done)
 				s.settle(done)
@@ -125,13 +125,13 @@ func (e *Engine) SettleSums(ctx context.Context) error {
 }
 
 // settle closes done when the Guard has settled, or is gone.
-func (s *storedSums) settle(done chan struct{}) {
+func (s *storedChecksums) settle(done chan struct{}) {
 	id := s.await(func(checksum.Result) { close(done) })
 	s.guard.Settle(func() { s.Finish(id, checksum.Result{}) })
 }
 
-// AskSums carries out a request of a kind that needs no operation on data.
-func (e *Engine) AskSums(ctx context.Context, vol uint16, r checksum.Request) (checksum.Result, error) {
+// AskChecksums carries out a request of a kind that needs no operation on data.
+func (e *Engine) AskChecksums(ctx context.Context, vol uint16, r checksum.Request) (checksum.Result, error) {
 	callers := r.Mem
 	r.Mem = make([]byte, len(callers)) // The caller may have gone when the answer comes.
 	type answer struct {
@@ -139,7 +139,7 @@ func (e *Engine) AskSums(ctx context.Context, vol uint16, r checksum.Request) (c
 		err error
 	}
 	a, err := call(ctx, e, func(reply chan<- answer) {
-		if err := e.anyVolume(vol).askSums(r, func(r checksum.Result) { reply <- answer{Result: r} }); err != nil {
+		if err := e.anyVolume(vol).askChecksums(r, func(r checksum.Result) { reply <- answer{Result: r} }); err != nil {
 			reply <- answer{err: err}
 		}
 	})
@@ -149,14 +149,14 @@ func (e *Engine) AskSums(ctx context.Context, vol uint16, r checksum.Request) (c
 	return a.Result, err
 }
 
-// askSums is AskSums on the engine's thread. Unless it returns an error it calls then, perhaps at once.
-func (v *volume) askSums(r checksum.Request, then func(checksum.Result)) error {
-	s := v.sums
+// askChecksums is AskChecksums on the engine's thread. Unless it returns an error it calls then, perhaps at once.
+func (v *volume) askChecksums(r checksum.Request, then func(checksum.Result)) error {
+	s := v.checksums
 	if s == nil {
-		return ErrNoSums
+		return ErrNoChecksums
 	}
-	if s.isClosed && r.Kind == checksum.Relearn { // It would open a region again.
-		return ErrNoSums
+	if s.isClosed && r.Kind == checksum.BackfillPage { // It would open a region again.
+		return ErrNoChecksums
 	}
 	if size := s.guard.Bytes(); r.Off >= size || r.Off+uint64(r.Bytes) > size {
 		return fmt.Errorf("the checksums of volume %d end at byte %d", v.vol, size)
@@ -179,23 +179,23 @@ func (v *volume) askSums(r checksum.Request, then func(checksum.Result)) error {
 	return nil
 }
 
-func (s *storedSums) await(then func(checksum.Result)) (id uint64) {
+func (s *storedChecksums) await(then func(checksum.Result)) (id uint64) {
 	s.lastAsked++
-	s.askers[s.lastAsked|asked] = then
+	s.waiters[s.lastAsked|asked] = then
 	return s.lastAsked | asked
 }
 
 // start gives an operation of the engine to the Guard.
-func (s *storedSums) start(r *checksum.Request) {
-	s.v.e.ios.all[r.ID].sums = s
+func (s *storedChecksums) start(r *checksum.Request) {
+	s.v.e.ios.all[r.ID].checksums = s
 	s.guard.Start(r)
 }
 
 // Issue implements checksum.Host.
-func (s *storedSums) Issue(part *checksum.IO) {
+func (s *storedChecksums) Issue(part *checksum.IO) {
 	e, id := s.v.e, part.ID
 	if part.IsOwn {
-		id = e.ios.get(io{vol: s.v, meta: true, findsHole: part.Kind == checksum.FindHole, sums: s, begun: e.now})
+		id = e.ios.get(io{vol: s.v, meta: true, findsHole: part.Kind == checksum.FindHole, checksums: s, begun: e.now})
 		e.watchForStranded()
 		if s.v.changes != nil && part.IsReplacement() { // It has a peer's copy.
 			s.v.changes.Add(int64(part.Off), int64(part.Bytes))
@@ -206,7 +206,7 @@ func (s *storedSums) Issue(part *checksum.IO) {
 }
 
 // partDone takes the end of an operation that the Guard has issued.
-func (s *storedSums) partDone(id uint64, errno int32) {
+func (s *storedChecksums) partDone(id uint64, errno int32) {
 	v := s.v
 	x := &v.e.ios.all[id]
 	part := x.part
@@ -225,49 +225,49 @@ func (s *storedSums) partDone(id uint64, errno int32) {
 }
 
 // Finish implements checksum.Host.
-func (s *storedSums) Finish(id uint64, r checksum.Result) {
+func (s *storedChecksums) Finish(id uint64, r checksum.Result) {
 	if id&asked == 0 {
 		x := &s.v.e.ios.all[id]
-		x.sums, x.lacksSums, x.opinion = nil, r.Lacks, r.Opinion
+		x.checksums, x.lacksChecksums, x.opinion = nil, r.Lacks, r.Opinion
 		s.v.DiskDone(id, r.Errno)
-	} else if then := s.askers[id]; then != nil {
-		delete(s.askers, id)
+	} else if then := s.waiters[id]; then != nil {
+		delete(s.waiters, id)
 		then(r)
 	}
 }
 
 // Mismatch implements checksum.Host.
-func (s *storedSums) Mismatch(off uint64) {
-	if e := s.v.e; e.cfg.Mismatch != nil && (s.toldAt == 0 || e.now-s.toldAt >= mismatchToldEvery) {
-		s.toldAt = e.now
+func (s *storedChecksums) Mismatch(off uint64) {
+	if e := s.v.e; e.cfg.Mismatch != nil && (s.reportedAt == 0 || e.now-s.reportedAt >= mismatchReportInterval) {
+		s.reportedAt = e.now
 		go e.cfg.Mismatch(s.v.vol, off)
 	}
 }
 
 // FlushFailed implements checksum.Host.
-func (s *storedSums) FlushFailed() {
+func (s *storedChecksums) FlushFailed() {
 	e := s.v.e
 	e.event(replication.EvFlushFailed).Vol = s.v.vol
 	e.step()
 }
 
-// Unlearnt implements checksum.Host.
-func (s *storedSums) Unlearnt() {
-	if tell := s.v.e.cfg.SumsLack; tell != nil && !s.isLackDue.Swap(true) {
+// NeedsBackfill implements checksum.Host.
+func (s *storedChecksums) NeedsBackfill() {
+	if tell := s.v.e.cfg.NeedsBackfill; tell != nil && !s.isBackfillCallDue.Swap(true) {
 		go func() {
-			s.isLackDue.Store(false)
+			s.isBackfillCallDue.Store(false)
 			tell(s.v.vol)
 		}()
 	}
 }
 
 // Now implements checksum.Host.
-func (s *storedSums) Now() int64 { return s.v.e.now }
+func (s *storedChecksums) Now() int64 { return s.v.e.now }
 
 // end answers all callers that wait for the Guard.
-func (s *storedSums) end(err error) {
+func (s *storedChecksums) end(err error) {
 	s.memory.leave()
-	for id := range s.askers {
+	for id := range s.waiters {
 		s.Finish(id, checksum.Result{Errno: checksum.ErrnoStopped})
 	}
 	for _, reply := range s.stopped {
@@ -275,58 +275,58 @@ func (s *storedSums) end(err error) {
 	}
 }
 
-// sumsAt returns the time at which the volume's Guard has work, or 0.
-func (v *volume) sumsAt() int64 {
-	if v.sums == nil {
+// checksumsAt returns the time at which the volume's Guard has work, or 0.
+func (v *volume) checksumsAt() int64 {
+	if v.checksums == nil {
 		return 0
 	}
-	return v.sums.guard.NextTimer()
+	return v.checksums.guard.NextTimer()
 }
 
-func (e *Engine) tickSums() {
+func (e *Engine) tickChecksums() {
 	for _, v := range e.vols {
-		if at := v.sumsAt(); at != 0 && at <= e.now {
-			v.sums.guard.Tick()
+		if at := v.checksumsAt(); at != 0 && at <= e.now {
+			v.checksums.guard.Tick()
 		}
 	}
 }
 
 // closeRegions is called before a detach. The disk has I/O in flight until its checksum regions are closed.
 func (v *volume) closeRegions() {
-	if s := v.sums; s != nil && !s.isClosed {
+	if s := v.checksums; s != nil && !s.isClosed {
 		s.isClosed = true
 		if s.guard.Stats().OpenRegions > 0 {
-			v.hang.awaited = letGoPatience
+			v.hang.commandTimeout = detachTimeout
 		}
 		s.guard.Settle(func() {})
 	}
 }
 
-// endSums ends the checksums of a disk that has nothing in flight, or whose ring is closed.
-func (v *volume) endSums() error {
-	s := v.sums
+// endChecksums ends the checksums of a disk that has nothing in flight, or whose ring is closed.
+func (v *volume) endChecksums() error {
+	s := v.checksums
 	if s == nil {
 		return nil
 	}
-	v.sums = nil
+	v.checksums = nil
 	s.end(nil)
 	return s.memory.arena.Close()
 }
 
-// dropSums ends the checksums of a disk that is given up. The operations that wait for checksums fail. The memory stays
+// dropChecksums ends the checksums of a disk that is given up. The operations that wait for checksums fail. The memory stays
 // until the disk is closed.
-func (v *volume) dropSums(lost *lostDisk) {
+func (v *volume) dropChecksums(lost *lostDisk) {
 	var waiting []uint64
 	for i := range v.e.ios.all {
-		if x := &v.e.ios.all[i]; x.busy && x.vol == v && x.sums != nil {
+		if x := &v.e.ios.all[i]; x.busy && x.vol == v && x.checksums != nil {
 			if x.part == nil {
 				waiting = append(waiting, uint64(i))
 			}
-			x.sums, x.part = nil, nil
+			x.checksums, x.part = nil, nil
 		}
 	}
-	if s := v.sums; s != nil {
-		v.sums, lost.sums = nil, s.memory.arena
+	if s := v.checksums; s != nil {
+		v.checksums, lost.checksums = nil, s.memory.arena
 		s.end(errors.New("the disk hangs"))
 	}
 	for _, id := range waiting {
@@ -334,10 +334,10 @@ func (v *volume) dropSums(lost *lostDisk) {
 	}
 }
 
-func (v *volume) sumStats() *checksum.Stats {
-	if v.sums == nil {
+func (v *volume) checksumStats() *checksum.Stats {
+	if v.checksums == nil {
 		return nil
 	}
-	s := v.sums.guard.Stats()
+	s := v.checksums.guard.Stats()
 	return &s
 }

@@ -28,7 +28,7 @@ type guardedVolume struct {
 func newGuardedVolume(t *testing.T) *guardedVolume {
 	v := &guardedVolume{t: t, lower: &enginetest.Disk{Data: make([]byte, 1<<20)}, flushFailed: make(chan struct{}, 1)}
 	area, _ := checksum.AreaBelow(1 << 20)
-	v.plan = checksum.Plan{Area: area, Seal: 5, IsBlank: true, IsNew: true}
+	v.plan = checksum.Plan{Area: area, Epoch: 5, IsBlank: true, IsNew: true}
 	v.e = start(t, engine.Config{Core: &puppet{step: v.step}})
 	var err error
 	v.q, err = enginetest.NewQueue(1)
@@ -59,7 +59,7 @@ func (v *guardedVolume) step(ev *replication.Event, fx *replication.Effects) {
 func (v *guardedVolume) attach() {
 	v.stall = &enginetest.Stall{Lower: v.lower.Open}
 	check(v.t, v.e.AttachDisk(background(v.t), 0, v.stall.Open))
-	check(v.t, v.e.StartSums(background(v.t), 0, v.plan))
+	check(v.t, v.e.StartChecksums(background(v.t), 0, v.plan))
 	v.plan.IsNew = false
 }
 
@@ -70,37 +70,37 @@ func (v *guardedVolume) onThread(f func()) {
 	wait(v.t, done)
 }
 
-func (v *guardedVolume) writeAndRot() {
+func (v *guardedVolume) writeAndCorrupt() {
 	check(v.t, v.q.Write(0, bytes.Repeat([]byte("good"), 1024), false))
 	v.onThread(func() { v.lower.Data[100] ^= 1 })
 }
 
 func (v *guardedVolume) read() error { return v.q.Read(0, make([]byte, 4096)) }
 
-func TestSums_OutlastADetach(t *testing.T) {
+func TestChecksums_OutlastADetach(t *testing.T) {
 	v := newGuardedVolume(t)
-	v.writeAndRot()
+	v.writeAndCorrupt()
 	check(t, v.e.DetachDisk(background(t), 0))
 	v.attach()
 	if err := v.read(); !errors.Is(err, unix.EILSEQ) {
 		t.Fatalf("the read of a corrupt block: %v", err)
 	}
-	check(t, v.e.StopSums(background(t), 0))
+	check(t, v.e.StopChecksums(background(t), 0))
 	check(t, v.read())
 }
 
-func TestSums_TheCoreHearsOfTheirFailedFlush(t *testing.T) {
+func TestChecksums_TheCoreHearsOfTheirFailedFlush(t *testing.T) {
 	v := newGuardedVolume(t)
-	v.writeAndRot()
+	v.writeAndCorrupt()
 	v.onThread(func() {
 		v.lower.Fail = func(op enginetest.Op) int32 { return map[string]int32{"flush": int32(unix.EIO)}[op.Name] }
 	})
-	check(t, v.e.SettleSums(background(t)))
+	check(t, v.e.SettleChecksums(background(t)))
 	wait(t, v.flushFailed)
 	check(t, v.read()) // The write may have been lost with the cache, so its checksum is only a hint.
 }
 
-func TestSums_AWriteThatWaitsForThemFailsWithAHungDisk(t *testing.T) {
+func TestChecksums_AWriteThatWaitsForThemFailsWithAHungDisk(t *testing.T) {
 	v := newGuardedVolume(t)
 	command(t, v.e, &replication.Command{Kind: replication.CmdAttach, Attach: &replication.Attach{Conf: replication.DiskConf{DiskTimeout: 1}}})
 	v.stall.Hang.Store(true)

@@ -102,7 +102,7 @@ func (e *Engine) run() (err error) {
 		if v := recover(); v != nil {
 			e.broken = true
 			err = panicked(e.cfg.Name, v)
-			if n := e.cfg.Notebook; n != nil {
+			if n := e.cfg.RequestJournal; n != nil {
 				n.blameOnlyTaken()
 			}
 		}
@@ -116,7 +116,7 @@ func (e *Engine) run() (err error) {
 	for !e.finished() {
 		e.turn()
 	}
-	if n := e.cfg.Notebook; n != nil {
+	if n := e.cfg.RequestJournal; n != nil {
 		n.clearLive()
 	}
 	return nil
@@ -155,7 +155,7 @@ func (e *Engine) release() error {
 	debug.SetPanicOnFault(true)
 	for _, c := range e.peers {
 		if c.link != nil {
-			c.link.AwaitBeside()
+			c.link.AwaitOffload()
 		}
 	}
 	var errs []error
@@ -166,12 +166,12 @@ func (e *Engine) release() error {
 		if v.queue != nil {
 			errs = append(errs, guard(v.queue.Close))
 		}
-		errs = append(errs, guard(v.endSums))
+		errs = append(errs, guard(v.endChecksums))
 	}
 	for _, c := range e.peers {
 		errs = append(errs, guard(c.release))
 	}
-	e.looks.hashing.Wait()
+	e.comparisons.hashing.Wait()
 	e.overwrites.release()
 	if e.pool != nil && !e.hangs() {
 		errs = append(errs, guard(e.pool.close))
@@ -189,10 +189,10 @@ func guard(f func() error) (err error) {
 	return f()
 }
 
-// threadPatience is how long we wait for the end of a thread whose disk hangs. The kernel keeps such a
+// threadExitTimeout is how long we wait for the end of a thread whose disk hangs. The kernel keeps such a
 // thread until its flush has ended. Only ublk needs the thread to be gone, so the limit applies only to an
 // engine without block devices.
-const threadPatience = time.Second
+const threadExitTimeout = time.Second
 
 // socketQueue is a Queue that can be closed while the engine's thread is still there.
 type socketQueue interface {
@@ -232,7 +232,7 @@ func hasBlockedWorker(tid int) bool {
 func (e *Engine) watch(ended <-chan error) {
 	err := <-ended
 	task := fmt.Sprintf("/proc/self/task/%d", e.tid)
-	stuck := time.Now().Add(threadPatience)
+	stuck := time.Now().Add(threadExitTimeout)
 	backoff := pause.Backoff{First: 100 * time.Microsecond, Max: 10 * time.Millisecond}
 	for {
 		if _, err := os.Stat(task); err != nil || e.hangs() && !e.serves() && time.Now().After(stuck) {

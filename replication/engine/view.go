@@ -16,7 +16,7 @@ import (
 // it, and docs/internals/views.md says why the two together never give mixed data.
 
 const (
-	mostViews = 4
+	maxViews  = 4
 	viewPages = 4096 // A view has 16 MiB for old blocks that its owner has not taken yet.
 )
 
@@ -42,14 +42,14 @@ type View struct {
 	drained chan struct{} // It is closed when the view is broken, and none of its reads is left.
 	err     error         // It is set before broken is closed.
 	busy    atomic.Int64
-	keeper
+	viewState
 }
 
 // A ViewVolume is a volume of a View.
 type ViewVolume struct {
 	// Changes has what was written between the last plan with NotesChanges and this one. It is nil if that is not known.
-	Changes *grains.Set
-	HasSums bool // Its disk kept checksums at the instant.
+	Changes      *grains.Set
+	HasChecksums bool // Its disk kept checksums at the instant.
 
 	wanted   atomic.Pointer[grains.Set]
 	released atomic.Int64
@@ -67,11 +67,11 @@ func (v *ViewVolume) Release(offset int64) { v.released.Store(offset) }
 
 // OldBlocks are whole grains as they were at the view's instant. Data is valid until View.Free or View.Close.
 type OldBlocks struct {
-	Volume int // It is an index of View.Volumes.
-	Offset int64
-	Data   []byte
-	Sums   []byte // The stored checksums of all whole blocks, if a block has failed its checksum. Otherwise it is nil.
-	buf    uint32
+	Volume    int // It is an index of View.Volumes.
+	Offset    int64
+	Data      []byte
+	Checksums []byte // The stored checksums of all whole blocks, if a block has failed its checksum. Otherwise it is nil.
+	buf       uint32
 }
 
 // OpenView freezes all volumes at one instant. The plan has to name each of them, with its size.
@@ -107,7 +107,7 @@ func (e *Engine) freeze(view *View, plan []ViewPlan, next []*grains.Set) error {
 	}
 	for i, x := range view.Volumes {
 		x.v = e.attached(plan[i].Vol)
-		if x.HasSums = x.v.sums != nil; next[i] != nil {
+		if x.HasChecksums = x.v.checksums != nil; next[i] != nil {
 			if ended := x.v.changes; ended != nil && ended.Size() == plan[i].Size {
 				x.Changes = ended
 			}
@@ -138,8 +138,8 @@ func (e *Engine) mayFreeze(devices []replication.DeviceStatus, plan []ViewPlan) 
 		return errors.New("the resource has no volume")
 	case !slices.EqualFunc(devices, plan, isPlanned) || e.resizes > 0:
 		return errors.New("its volumes are being changed. Try again")
-	case e.views.count() == mostViews:
-		return fmt.Errorf("it has %d views open, which is the limit. Wait for one of them to end", mostViews)
+	case e.views.count() == maxViews:
+		return fmt.Errorf("it has %d views open, which is the limit. Wait for one of them to end", maxViews)
 	}
 	return nil
 }

@@ -16,41 +16,41 @@ const probeFrom = 16 << 20
 // Checksums returns the checksums of a range of whole blocks, in the form that checksum.At reads. index selects the
 // volume. A block has no checksum if it has been written since the instant, and the checksums at the end may be
 // missing. So each checksum matches what the owner has read from the disk at any earlier time.
-func (view *View) Sums(index int, offset int64, length uint32) (sums []byte) {
+func (view *View) Checksums(index int, offset int64, length uint32) (checksums []byte) {
 	x := view.Volumes[index]
-	view.settleDoubts(x, uint64(offset), uint64(offset)+uint64(length))
-	if length >= probeFrom && !view.askSums(x, checksum.Request{Kind: checksum.Probe, Off: uint64(offset), Bytes: length}).HasAny {
+	view.resolveUnverified(x, uint64(offset), uint64(offset)+uint64(length))
+	if length >= probeFrom && !view.askChecksums(x, checksum.Request{Kind: checksum.Probe, Off: uint64(offset), Bytes: length}).HasAny {
 		return nil
 	}
 	for done := uint32(0); done < length; done += checksum.MostBytes {
 		r := checksum.Request{Kind: checksum.Lookup, Off: uint64(offset) + uint64(done), Bytes: min(length-done, checksum.MostBytes)}
-		if r.Mem = make([]byte, bytesOfSums(int64(r.Bytes))); view.askSums(x, r).Errno != 0 {
+		if r.Mem = make([]byte, bytesOfChecksums(int64(r.Bytes))); view.askChecksums(x, r).Errno != 0 {
 			break
 		}
-		sums = append(sums, r.Mem...)
+		checksums = append(checksums, r.Mem...)
 	}
-	return sums
+	return checksums
 }
 
 // resolveUnverified backfills the checksums of the unverified blocks in a range, by comparing them with the other
 // disks.
-func (view *View) settleDoubts(x *ViewVolume, from, end uint64) {
+func (view *View) resolveUnverified(x *ViewVolume, from, end uint64) {
 	for region := from - from%checksum.RegionBytes; region < end; region += checksum.RegionBytes {
-		for pages := view.askSums(x, checksum.Request{Kind: checksum.Survey, Off: region}).Pages; pages != 0; pages &= pages - 1 {
+		for pages := view.askChecksums(x, checksum.Request{Kind: checksum.Survey, Off: region}).Pages; pages != 0; pages &= pages - 1 {
 			if at := region + uint64(bits.TrailingZeros64(pages))*checksum.PageBytes; at < end && at+checksum.PageBytes > from {
-				view.askSums(x, checksum.Request{Kind: checksum.Relearn, Off: at})
+				view.askChecksums(x, checksum.Request{Kind: checksum.BackfillPage, Off: at})
 			}
 		}
 	}
 }
 
-func bytesOfSums(bytes int64) int64 { return bytes / checksum.BlockBytes * checksum.SumBytes }
+func bytesOfChecksums(bytes int64) int64 { return bytes / checksum.BlockBytes * checksum.SumBytes }
 
-// askSums ends with an errno if the disk keeps no checksums any more.
-func (view *View) askSums(x *ViewVolume, r checksum.Request) checksum.Result {
+// askChecksums ends with an errno if the disk keeps no checksums any more.
+func (view *View) askChecksums(x *ViewVolume, r checksum.Request) checksum.Result {
 	stopped := checksum.Result{Errno: checksum.ErrnoStopped}
 	result, err := call(context.Background(), view.e, func(reply chan<- checksum.Result) {
-		err := x.v.askSums(r, func(result checksum.Result) {
+		err := x.v.askChecksums(r, func(result checksum.Result) {
 			x.dropWritten(int64(r.Off), r.Mem)
 			if view.isBroken { // Its writes are not noted any more.
 				result = stopped
@@ -68,9 +68,9 @@ func (view *View) askSums(x *ViewVolume, r checksum.Request) checksum.Result {
 }
 
 // dropWritten clears the checksums of the blocks that have been written since the instant.
-func (x *ViewVolume) dropWritten(offset int64, sums []byte) {
-	for from, end := range x.written.Within(offset, offset+int64(len(sums))/checksum.SumBytes*checksum.BlockBytes) {
-		clear(sums[bytesOfSums(from-offset):bytesOfSums(end-offset)])
+func (x *ViewVolume) dropWritten(offset int64, checksums []byte) {
+	for from, end := range x.written.Within(offset, offset+int64(len(checksums))/checksum.SumBytes*checksum.BlockBytes) {
+		clear(checksums[bytesOfChecksums(from-offset):bytesOfChecksums(end-offset)])
 	}
 }
 
@@ -78,7 +78,7 @@ func (x *ViewVolume) dropWritten(offset int64, sums []byte) {
 func (s *views) noteWrite(w *heldWrite) {
 	for _, view := range s.all {
 		for _, x := range view.Volumes {
-			if x.v == w.v && x.HasSums {
+			if x.v == w.v && x.HasChecksums {
 				x.written.Add(int64(w.io.Sector.Bytes()), int64(w.io.Bytes))
 			}
 		}
@@ -91,12 +91,12 @@ func (s *views) noteWrite(w *heldWrite) {
 func (s *views) readAsItIs(r *oldRead) bool {
 	x := r.view.Volumes[r.Volume]
 	whole := uint32(len(r.Data)) &^ (checksum.BlockBytes - 1)
-	if r.view.isBroken || !x.HasSums || whole == 0 {
+	if r.view.isBroken || !x.HasChecksums || whole == 0 {
 		return false
 	}
 	id := s.e.ios.get(io{vol: x.v, begun: s.e.now})
-	s.reads[id], r.Sums = r, make([]byte, bytesOfSums(int64(whole)))
-	err := x.v.askSums(checksum.Request{Kind: checksum.Lookup, Off: uint64(r.Offset), Bytes: whole, Mem: r.Sums}, func(result checksum.Result) {
+	s.reads[id], r.Checksums = r, make([]byte, bytesOfChecksums(int64(whole)))
+	err := x.v.askChecksums(checksum.Request{Kind: checksum.Lookup, Off: uint64(r.Offset), Bytes: whole, Mem: r.Checksums}, func(result checksum.Result) {
 		if result.Errno != 0 {
 			x.v.DiskDone(id, result.Errno)
 			return

@@ -22,7 +22,7 @@ const (
 	// At each check a view gets a strike if a write waits for its memory, and otherwise loses one. So an owner that is
 	// too slow can delay writes for at most half of the time.
 	viewCheckEvery = int64(100 * time.Millisecond)
-	mostStrikes    = 15
+	maxStrikes     = 15
 )
 
 // views is the engine's state while a view is open or still has reads in flight. Operations are known by their index in
@@ -36,8 +36,8 @@ type views struct {
 	checkAt int64
 }
 
-// keeper is the part of a View that only the engine's thread may touch.
-type keeper struct {
+// viewState is the part of a View that only the engine's thread may touch.
+type viewState struct {
 	memory   *pool
 	earlier  []uint64     // The operations that were under way at the instant, and have not ended.
 	starved  []*heldWrite // They wait for memory, or for the earlier operations.
@@ -173,7 +173,7 @@ func (s *views) read(view *View, index int, from, end int64) bool {
 func (s *views) ended(id uint64, x *io, errno int32) {
 	if r := s.reads[id]; r != nil {
 		delete(s.reads, id)
-		if errno == checksum.ErrnoMismatch && r.Sums == nil && s.readAsItIs(r) {
+		if errno == checksum.ErrnoMismatch && r.Checksums == nil && s.readAsItIs(r) {
 			return
 		}
 		r.view.reading--
@@ -232,7 +232,7 @@ func (s *views) check() {
 	for _, view := range s.all {
 		if len(view.starved) == 0 || len(view.earlier) > 0 {
 			view.strikes = max(view.strikes-1, 0)
-		} else if view.strikes++; view.strikes == mostStrikes {
+		} else if view.strikes++; view.strikes == maxStrikes {
 			view.fail(errors.New("its scratch file does not keep up with the writes to the volume. Put that file on a faster disk"))
 		}
 	}

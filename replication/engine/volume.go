@@ -6,35 +6,35 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/engine/grains"
-	"github.com/urbd/urbd/replication/look"
 )
 
 // This file passes a volume's requests and the results of its disk operations to the core.
 
 // volume holds a volume's block device and its backing device. Either may be missing.
 type volume struct {
-	e     *Engine
-	vol   uint16
-	queue Queue
-	disk  Disk
-	sums  *storedSums // It is nil if the disk has no checksums.
+	e         *Engine
+	vol       uint16
+	queue     Queue
+	disk      Disk
+	checksums *storedChecksums // It is nil if the disk has no checksums.
 
-	queueErr error // The error with which the last queue ended.
-	owned    int   // How many requests are not answered yet.
-	last     int64 // When the last request came.
-	given    bool  // The queue's memory has been returned to the system since then.
-	place    int   // The index at which the volume's entries begin in the request journal.
-	drained  func(error)
-	idle     func() // Called when the disk has nothing in flight any more.
-	hang     hang
-	reported int32 // The errno that Config.DiskError was last told for this disk.
-	times    times
-	progress map[uint8]progress // The progress of resyncs, by node-id.
-	degraded uint64             // A bit for each node-id; see noteDegraded.
-	changes  *grains.Set        // If it is not nil, each write to the disk is added to it. It ends with the disk.
+	queueErr         error // The error with which the last queue ended.
+	inFlight         int   // How many requests are not answered yet.
+	lastRequestAt    int64 // When the last request came.
+	isMemoryReleased bool  // The queue's memory has been returned to the system since then.
+	journalSlot      int   // The index at which the volume's entries begin in the request journal.
+	drained          func(error)
+	idle             func() // Called when the disk has nothing in flight any more.
+	hang             hang
+	reported         int32 // The errno that Config.DiskError was last told for this disk.
+	times            times
+	progress         map[uint8]progress // The progress of resyncs, by node-id.
+	degraded         uint64             // A bit for each node-id; see noteDegraded.
+	changes          *grains.Set        // If it is not nil, each write to the disk is added to it. It ends with the disk.
 
-	keptErrors []look.Span // What the disk that was last left behind has failed to read.
+	savedErrors []compare.Span // What the disk that was last left behind has failed to read.
 }
 
 // volume finds a volume by its number. There are so few that a linear search is enough.
@@ -64,8 +64,8 @@ func (e *Engine) anyVolume(vol uint16) *volume {
 		}
 	}
 	v := &volume{e: e, vol: vol}
-	if n := e.cfg.Notebook; n != nil {
-		v.place = n.place(vol)
+	if n := e.cfg.RequestJournal; n != nil {
+		v.journalSlot = n.slotOf(vol)
 	}
 	e.vols = append(e.vols, v)
 	return v
@@ -74,11 +74,11 @@ func (e *Engine) anyVolume(vol uint16) *volume {
 // Request implements QueueEvents.
 func (v *volume) Request(r *Request) {
 	e := v.e
-	v.owned++
+	v.inFlight++
 	v.e.lockstep.begin()
-	v.last, v.given = e.now, false
+	v.lastRequestAt, v.isMemoryReleased = e.now, false
 	e.stats.Requests++
-	if n := e.cfg.Notebook; n != nil && !n.begin(v.place, v.vol, r) {
+	if n := e.cfg.RequestJournal; n != nil && !n.begin(v.journalSlot, v.vol, r) {
 		v.answer(r.Tag, errnoIO)
 		if e.cfg.Refused != nil {
 			go e.cfg.Refused(v.vol, *r)
@@ -92,24 +92,24 @@ func (v *volume) Request(r *Request) {
 	ev.FUA, ev.MayUnmap = r.FUA, r.MayUnmap
 	ev.Sector, ev.Bytes = r.Sector, r.Bytes
 	e.step()
-	if n := e.cfg.Notebook; n != nil {
+	if n := e.cfg.RequestJournal; n != nil {
 		n.taken()
 	}
 }
 
 // Unsupported implements QueueEvents. It answers a kind of request that the device never offered.
 func (v *volume) Unsupported(tag uint16, errno int32) {
-	v.owned++
+	v.inFlight++
 	v.e.lockstep.begin()
 	v.answer(tag, errno)
 }
 
 // answer ends a tag's request.
 func (v *volume) answer(tag uint16, errno int32) {
-	v.owned--
+	v.inFlight--
 	v.e.lockstep.end()
-	if n := v.e.cfg.Notebook; n != nil {
-		n.end(v.place, tag)
+	if n := v.e.cfg.RequestJournal; n != nil {
+		n.end(v.journalSlot, tag)
 	}
 	v.times.end(tag, v.e.now)
 	v.queue.Complete(tag, errno)
@@ -123,7 +123,7 @@ func (v *volume) Drained(err error) {
 // DiskDone implements DiskEvents.
 func (v *volume) DiskDone(id uint64, errno int32) {
 	e := v.e
-	if s := e.ios.all[id].sums; s != nil {
+	if s := e.ios.all[id].checksums; s != nil {
 		s.partDone(id, errno)
 		return
 	}
@@ -133,7 +133,7 @@ func (v *volume) DiskDone(id uint64, errno int32) {
 	}
 	switch {
 	case x.id != 0:
-		v.tell(&x, errno)
+		v.reportToCore(&x, errno)
 	case x.hung != 0:
 		e.pool.unhang(x.hung)
 		e.refill()
@@ -163,8 +163,8 @@ func (v *volume) wake() {
 	}
 }
 
-// tell gives the result of a disk operation to the core.
-func (v *volume) tell(x *io, errno int32) {
+// reportToCore gives the result of a disk operation to the core.
+func (v *volume) reportToCore(x *io, errno int32) {
 	e := v.e
 	kind := replication.EvDiskDone
 	if x.meta {
@@ -176,13 +176,13 @@ func (v *volume) tell(x *io, errno int32) {
 	if e.now-x.begun >= slowAfter && !x.findsHole {
 		v.times.disk.add(x.begun, e.now)
 	}
-	if x.sum == look.Algorithm && errno == 0 {
+	if x.digestAlg == compare.Algorithm && errno == 0 {
 		e.hashAside(*x)
 		return
 	}
 	ev := e.event(kind)
 	ev.Vol, ev.ID, ev.Errno, ev.Buf, ev.Check = v.vol, x.id, errno, x.buf, x.check()
-	if x.sum != "" || x.zero {
+	if x.digestAlg != "" || x.zero {
 		e.inspect(x, ev)
 	}
 	e.step()
@@ -191,8 +191,8 @@ func (v *volume) tell(x *io, errno int32) {
 // noteError handles an operation that the disk has failed.
 func (v *volume) noteError(x *io, errno int32) {
 	v.loseTrack("has failed a request") // Its cache may have dropped earlier writes.
-	if x.flushes && v.sums != nil {
-		v.sums.guard.CacheLost()
+	if x.flushes && v.checksums != nil {
+		v.checksums.guard.CacheLost()
 	}
 	if errno != v.reported && v.e.cfg.DiskError != nil {
 		v.reported = errno

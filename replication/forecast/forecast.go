@@ -11,7 +11,7 @@ const (
 	Ignored      = quorum.None            // It has no vote.
 	UpToDate     = quorum.UpToDate        // It is connected and has good data.
 	Present      = quorum.Present         // It is connected and is meant to have a disk.
-	Excused      = quorum.Outdated        // It has left in order, and knows that its data are old.
+	Excluded     = quorum.Outdated        // It has left in order, and knows that its data are old.
 	Lost         = quorum.Unknown         // It is away, and may go on without the others.
 	Client       = quorum.Diskless        // It is connected and is meant to have no disk.
 	AbsentClient = quorum.MissingDiskless // It is away and is meant to have no disk.

@@ -55,7 +55,7 @@ func (sb *Superblock) ToV08(slot int, force bool) (Superblock, error) {
 		return to, &LossError{lost}
 	}
 	rec := sb.recordOfSlot(slot)
-	to.Version, to.NodeID, to.Members, to.Seal, to.RoomLimit = V08, -1, 0, NoSeal, 0
+	to.Version, to.NodeID, to.Members, to.ChecksumEpoch, to.RoomLimit = V08, -1, 0, NoChecksumEpoch, 0
 	to.MaxPeers, to.BytesPerBit = 1, unit.BlockSize
 	to.Flags &^= PrimaryLostQuorum | HaveQuorum
 	for n := range to.Peers {

@@ -16,7 +16,7 @@ const (
 	offPeerReserved   = 24
 	peerReservedBytes = 8
 	findingsBytes09   = MaxNodes*peerReservedBytes - crc32.Size
-	sealBytes         = peerReservedBytes // A checksum epoch takes the field of the first record, and the findings follow it.
+	epochBytes        = peerReservedBytes // A checksum epoch takes the field of the first record, and the findings follow it.
 
 	// Version 8 has a field of 8 bytes and one of 4, both in the first sector.
 	off8Reserved64  = 0x30
@@ -53,8 +53,8 @@ func (sb *Superblock) RoomForFindings() []byte {
 		return sb.Findings[:findingsBytes08]
 	}
 	room := findingsBytes09
-	if sb.Seal != NoSeal {
-		room -= sealBytes
+	if sb.ChecksumEpoch != NoChecksumEpoch {
+		room -= epochBytes
 	}
 	if sb.RoomLimit != 0 {
 		room -= roomLimitBytes
@@ -85,7 +85,7 @@ type reserved09 [MaxNodes * peerReservedBytes]byte
 // checksums returns the two CRCs that can end the reserved bytes. plain says that the bytes before it are findings, and
 // withEpoch that they are a checksum epoch and findings. The two always differ, and neither is 0. urbd 0.4 knows only
 // plain, so it ignores bytes with an epoch.
-func (r reserved09) checksums() (plain, sealed uint32) {
+func (r reserved09) checksums() (plain, withEpoch uint32) {
 	plain = max(crc32.ChecksumIEEE(r[:findingsBytes09]), 1)
 	return plain, max(^plain, 1)
 }
@@ -98,31 +98,31 @@ func (sb *Superblock) decodeReserved09(b []byte) {
 	if all == (reserved09{}) {
 		return
 	}
-	switch plain, sealed := all.checksums(); be.Uint32(all[findingsBytes09:]) {
+	switch plain, withEpoch := all.checksums(); be.Uint32(all[findingsBytes09:]) {
 	case plain:
 		sb.RoomLimit, sb.HasSpareRoom = all.takeRoomLimit()
 		copy(sb.Findings[:], all[:findingsBytes09])
-	case sealed:
+	case withEpoch:
 		sb.RoomLimit, sb.HasSpareRoom = all.takeRoomLimit()
-		sb.Seal = cmp.Or(Seal(be.Uint64(all[:])), SealDeclined)
-		copy(sb.Findings[:], all[sealBytes:findingsBytes09])
+		sb.ChecksumEpoch = cmp.Or(ChecksumEpoch(be.Uint64(all[:])), ChecksumsDeclined)
+		copy(sb.Findings[:], all[epochBytes:findingsBytes09])
 	}
 }
 
 func (sb *Superblock) encodeReserved09(b []byte) {
 	var all reserved09
 	switch findings := sb.storedFindings(); {
-	case sb.Seal != NoSeal:
-		if sb.Seal != SealDeclined {
-			be.PutUint64(all[:], uint64(sb.Seal))
+	case sb.ChecksumEpoch != NoChecksumEpoch:
+		if sb.ChecksumEpoch != ChecksumsDeclined {
+			be.PutUint64(all[:], uint64(sb.ChecksumEpoch))
 		}
-		if slices.Max(findings[findingsBytes09-sealBytes:]) != 0 { // A part of the findings would mean something else.
+		if slices.Max(findings[findingsBytes09-epochBytes:]) != 0 { // A part of the findings would mean something else.
 			findings = &noFindings
 		}
-		copy(all[sealBytes:findingsBytes09], findings[:])
+		copy(all[epochBytes:findingsBytes09], findings[:])
 		all.putRoomLimit(sb.RoomLimit, sb.HasSpareRoom)
-		_, sealed := all.checksums()
-		be.PutUint32(all[findingsBytes09:], sealed)
+		_, withEpoch := all.checksums()
+		be.PutUint32(all[findingsBytes09:], withEpoch)
 	case *findings != Findings{} || sb.RoomLimit != 0:
 		copy(all[:], findings[:])
 		all.putRoomLimit(sb.RoomLimit, sb.HasSpareRoom)

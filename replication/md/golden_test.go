@@ -99,7 +99,7 @@ func store(t *testing.T, m *mdtest.Image, sb *Superblock, l Layout, b *bitmap.Bi
 		write(l.Bitmap+uint64(p)*BlockSize, block)
 	}
 	for i := range sb.Ring.Blocks() {
-		actlog.Tally{}.EncodeInitialised(block)
+		actlog.Seq{}.EncodeInitialised(block)
 		write(l.AL+uint64(i)*BlockSize, block)
 	}
 	sb.Flags |= ALClean

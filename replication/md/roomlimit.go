@@ -13,8 +13,8 @@ import (
 // The stored limit has three parts: a zero that ends the findings, the limit, and a checksum that distinguishes it from
 // a long list of findings.
 const (
-	offRoomLimitSum = 1 + 8
-	roomLimitBytes  = offRoomLimitSum + 4
+	offRoomLimitChecksum = 1 + 8
+	roomLimitBytes       = offRoomLimitChecksum + 4
 )
 
 // spareRoomBit stands for Superblock.HasSpareRoom in the stored limit. To urbd 0.6 that is a limit beyond the end of the disk.
@@ -36,14 +36,14 @@ func (r *reserved09) putRoomLimit(limit unit.Sector, hasSpareRoom bool) {
 			limit |= spareRoomBit
 		}
 		be.PutUint64(place[1:], uint64(limit))
-		be.PutUint32(place[offRoomLimitSum:], checksumOfRoomLimit(place))
+		be.PutUint32(place[offRoomLimitChecksum:], checksumOfRoomLimit(place))
 	}
 }
 
 // takeRoomLimit removes the limit and returns it. It returns 0 if there is none.
 func (r *reserved09) takeRoomLimit() (limit unit.Sector, hasSpareRoom bool) {
 	place := r.placeOfRoomLimit()
-	if place[0] != 0 || be.Uint32(place[offRoomLimitSum:]) != checksumOfRoomLimit(place) {
+	if place[0] != 0 || be.Uint32(place[offRoomLimitChecksum:]) != checksumOfRoomLimit(place) {
 		return 0, false
 	}
 	stored := unit.Sector(be.Uint64(place[1:]))

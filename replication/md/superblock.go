@@ -71,8 +71,8 @@ type Superblock struct {
 	Peers   [MaxNodes]Peer
 	History [HistoryUUIDs]uint64 // The newest entry comes first. An unused entry is 0.
 
-	Findings Findings
-	Seal     Seal // Version 8 has none.
+	Findings      Findings
+	ChecksumEpoch ChecksumEpoch // Version 8 has none.
 
 	// RoomLimit is the most that the disk may offer to its volume. The space beyond it has never belonged to a volume,
 	// and is zeroed before the limit rises. It is 0 for a disk that offers all its space as it is, as in DRBD. Version
@@ -111,7 +111,7 @@ func New(v Version, s Shape) (Superblock, error) {
 		NodeID:      -1,
 		Ring:        s.Ring,
 	}
-	sb.Place(l)
+	sb.SetLayout(l)
 	for i := range sb.Peers {
 		sb.Peers[i].BitmapIndex = -1
 	}
@@ -121,8 +121,8 @@ func New(v Version, s Shape) (Superblock, error) {
 	return sb, nil
 }
 
-// Place copies the size and the offsets of l into the superblock, for fresh meta data or after a resize.
-func (sb *Superblock) Place(l Layout) {
+// SetLayout copies the size and the offsets of l into the superblock, for fresh meta data or after a resize.
+func (sb *Superblock) SetLayout(l Layout) {
 	sb.MDSize, sb.ALOffset, sb.BMOffset = l.MDSize, l.ALOffset, l.BMOffset
 }
 

@@ -15,8 +15,8 @@ import (
 // from its start until it is stable. A run would seldom show a breach otherwise, because the power has to fail before
 // the next flush, and no later write or resync may cover the block.
 
-// judgeLoggedWrite checks that the log on disk names the extents of a write that is about to start.
-func (v *Volume) judgeLoggedWrite(x *write) {
+// checkLoggedWrite checks that the log on disk names the extents of a write that is about to start.
+func (v *Volume) checkLoggedWrite(x *write) {
 	first, last := x.extents()
 	for e := first; e <= last; e++ {
 		if !slices.Contains(v.logExtents, e) {
@@ -48,10 +48,10 @@ func (v *Volume) logAfter(m *replication.MetaIO) (extents []unit.Extent, ok bool
 	return r.Extents, true
 }
 
-// judgeEvictions checks a transaction that is about to start, and after which the log names the extents in kept. It may
+// checkEvictions checks a transaction that is about to start, and after which the log names the extents in kept. It may
 // reach the disk at once. So the writes to the other extents, and the pages with their bits, must be stable by now or by
 // the transaction's own flush.
-func (v *Volume) judgeEvictions(m *replication.MetaIO, kept []unit.Extent) {
+func (v *Volume) checkEvictions(m *replication.MetaIO, kept []unit.Extent) {
 	w := v.n.w
 	for _, e := range v.logExtents {
 		if slices.Contains(kept, e) {

@@ -70,7 +70,7 @@ func (s *stage) keepWriting(writers, writes, sectors int, next func(i int) unit.
 func TestMissOfTheLogTakesThreeWaits(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
 		for _, external := range []bool{false, true} {
-			playUnmended(t, nodes, func(s *stage) {
+			playWithoutRecovery(t, nodes, func(s *stage) {
 				s.countWaits()
 				flushes := 0
 				for e := unit.Extent(1); e < 22; e++ {
@@ -89,7 +89,7 @@ func TestMissOfTheLogTakesThreeWaits(t *testing.T) {
 
 // A kernel is told of no write in advance, so its transaction follows ours.
 func TestMissBesideAPeerWithoutWriteIntents(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		s.countWaits()
 		n := s.waitsOf(1)
 		s.expect(n == 5, "%d waits", n)
@@ -101,7 +101,7 @@ func TestMissBesideAPeerWithoutWriteIntents(t *testing.T) {
 func TestMissesShareTheirTransactions(t *testing.T) {
 	const writers, writes, extents = 8, 160, 80
 	for _, nodes := range []int{2, 3} {
-		playUnmended(t, nodes, func(s *stage) {
+		playWithoutRecovery(t, nodes, func(s *stage) {
 			s.countWaits()
 			order, sum := rand.New(rand.NewPCG(1, 2)).Perm(extents), 0
 			for _, n := range s.keepWriting(writers, writes, 8, func(i int) unit.Sector { return unit.Extent(order[i%extents]).Sector() }) {
@@ -115,7 +115,7 @@ func TestMissesShareTheirTransactions(t *testing.T) {
 func TestStreamDoesNotWaitAtANewExtent(t *testing.T) {
 	const extents, perExtent = 24, 4
 	for _, nodes := range []int{2, 3} {
-		playUnmended(t, nodes, func(s *stage) {
+		playWithoutRecovery(t, nodes, func(s *stage) {
 			s.countWaits()
 			waits := s.keepWriting(1, extents*perExtent, unit.SectorsPerExtent/perExtent, func(i int) unit.Sector {
 				return unit.Sector(i * unit.SectorsPerExtent / perExtent)

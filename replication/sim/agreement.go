@@ -27,7 +27,7 @@ const (
 )
 
 type recordName struct {
-	lineage uint64
+	incarnation uint64
 	record.Position
 }
 
@@ -40,36 +40,36 @@ func isLower(a, b record.Position) bool {
 	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Number, b.Number)) < 0
 }
 
-// judgeVote checks a vote that is about to replace the one in a volume's file.
-func (s *saga) judgeVote(v *Volume, data []byte) {
+// checkVote checks a vote that is about to replace the one in a volume's file.
+func (s *clusterRun) checkVote(v *Volume, data []byte) {
 	vote, err := record.DecodeVote(data)
 	if err != nil {
 		s.failf("node %d stores a vote that cannot be read: %v", v.n.ID, err)
 	}
 	r := &vote.Record
 	if old, err := record.DecodeVote(v.vote.data); err == nil && old.Identity == vote.Identity {
-		if vote.Promised < old.Promised || r.Lineage == old.Record.Lineage && isLower(r.Position, old.Record.Position) {
+		if vote.Promised < old.Promised || r.Incarnation == old.Record.Incarnation && isLower(r.Position, old.Record.Position) {
 			s.failf("node %d goes back from the promise %v and %v to %v and %v", v.n.ID, old.Promised, &old.Record, vote.Promised, r)
 		}
 	}
 	if r.Exists() {
-		s.judgeRecord(v, &vote)
+		s.checkRecord(v, &vote)
 	}
 }
 
-// judgeRecord checks that all nodes store the same record for a given term and number. It also checks that a new record
+// checkRecord checks that all nodes store the same record for a given term and number. It also checks that a new record
 // continues the generations of the highest record that counts (the record's invariant in docs/internals/protocol.md).
 // The second check applies only while the volume is checked by the promise of a record.
-func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
+func (s *clusterRun) checkRecord(v *Volume, vote *record.Vote) {
 	a, r, node := &s.agreement, &vote.Record, int(v.n.ID)
 	if a.stored == nil {
 		a.stored, a.counted = map[recordName]*storedRecord{}, map[uint64]*record.Record{}
 	}
-	name := recordName{r.Lineage, r.Position}
+	name := recordName{r.Incarnation, r.Position}
 	if a.stored[name] == nil {
 		a.stored[name] = &storedRecord{Record: *r}
 	}
-	known, counted := a.stored[name], a.counted[r.Lineage]
+	known, counted := a.stored[name], a.counted[r.Incarnation]
 	if known.Record != *r {
 		s.failf("node %d stores %v, and another has stored %v", node, r, &known.Record)
 	}
@@ -83,21 +83,21 @@ func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 		known.by |= nodes.Of(node)
 	}
 	if record.IsMajority(known.by, r.Voters) {
-		a.counted[r.Lineage] = &known.Record
+		a.counted[r.Incarnation] = &known.Record
 		s.Cover["a record counts"]++
-		s.judgeBurst()
+		s.checkBurst()
 	}
 }
 
 // namesAsPrimary reports whether the highest record that counts lets the node of v work as a Primary.
 func (a *agreement) namesAsPrimary(v *Volume) bool {
 	vote, err := record.DecodeVote(v.vote.data)
-	r := a.counted[vote.Record.Lineage]
+	r := a.counted[vote.Record.Incarnation]
 	return err == nil && r != nil && (r.Primary == v.n.ID || r.Pairing == record.Together && r.Second == v.n.ID)
 }
 
-// judgeBurst fails a run in which records follow each other without end. Each record costs a synchronous write.
-func (s *saga) judgeBurst() {
+// checkBurst fails a run in which records follow each other without end. Each record costs a synchronous write.
+func (s *clusterRun) checkBurst() {
 	a := &s.agreement
 	if s.now > a.burstBegan+burstTime {
 		a.burst, a.burstBegan = 0, s.now
@@ -109,9 +109,9 @@ func (s *saga) judgeBurst() {
 
 // keeps reports whether a later record has the generations of an earlier record, or descendants of them. The later
 // record may skip the earlier Next if a generation was begun without the record after a lost vote (see bypasses).
-func (s *saga) keeps(later, earlier *record.Record) bool {
+func (s *clusterRun) keeps(later, earlier *record.Record) bool {
 	if later.Gen == earlier.Gen {
 		return earlier.Next == 0 || later.Next == earlier.Next
 	}
-	return s.descent.stems(later.Gen, cmp.Or(earlier.Next, earlier.Gen)) || s.bypasses(later.Gen, earlier.Gen)
+	return s.ancestry.descendsFrom(later.Gen, cmp.Or(earlier.Next, earlier.Gen)) || s.bypasses(later.Gen, earlier.Gen)
 }

@@ -14,11 +14,11 @@ package sim
 
 // aim is the state of an aimed run, in which most troubles wait for a change of state.
 type aim struct {
-	dice    *Rand
-	changes int        // How many states have changed on all nodes so far.
-	last    *Node      // The node on which a state has changed last.
-	calm    bool       // See Options.calm.
-	errands []*trouble // The further troubles that this run has.
+	dice       *Rand
+	changes    int        // How many states have changed on all nodes so far.
+	last       *Node      // The node on which a state has changed last.
+	calm       bool       // See Options.calm.
+	oneOffJobs []*trouble // The further troubles that this run has.
 
 	hasFilledHistory bool // A one-off job has begun more generations than the meta data remember.
 }
@@ -26,9 +26,9 @@ type aim struct {
 // takeAim turns a run into an aimed run. In about half of the aimed runs, new disks begin without a set bit.
 // Independently of that, in half of them the handlers before a resync take time, so that troubles can fall between the
 // exchange of bitmaps and the resync.
-func (s *saga) takeAim(seed uint64, calm bool) {
+func (s *clusterRun) takeAim(seed uint64, calm bool) {
 	s.aim = &aim{dice: &Rand{seed ^ 0xa13ed}, calm: calm}
-	s.chooseErrands()
+	s.chooseOneOffJobs()
 	s.discards = true
 	if s.aim.dice.Chance(0.5) {
 		s.leaveRoomToGrow()
@@ -58,7 +58,7 @@ func (a *aim) note(n *Node) {
 
 // awaitChange runs until a few more states have changed, and perhaps for the time of a few packets after that. It
 // returns the node that the next trouble is to hit, or nil if any node will do.
-func (s *saga) awaitChange() *Node {
+func (s *clusterRun) awaitChange() *Node {
 	a := s.aim
 	if a == nil {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// descent records the ancestry of all generations of a cluster's volumes, and which of them have the answered writes.
-type descent struct {
+// ancestry records the ancestry of all generations of a cluster's volumes, and which of them have the answered writes.
+type ancestry struct {
 	parent map[uint64]uint64
 	truth  map[uint16]uint64 // By volume: the generation in which the last write was answered.
 	at     map[uint16]uint64 // By volume: when that write began.
@@ -32,8 +32,8 @@ func (v *Volume) shown() uint64 {
 
 // begin takes the generations of node n as the roots of the ancestry. The node may have just begun a generation which
 // is on no disk yet. The root is then that generation's parent, which the other nodes still have.
-func (d *descent) begin(n *Node) {
-	*d = descent{map[uint64]uint64{}, map[uint16]uint64{}, map[uint16]uint64{}}
+func (d *ancestry) begin(n *Node) {
+	*d = ancestry{map[uint64]uint64{}, map[uint16]uint64{}, map[uint16]uint64{}}
 	for _, v := range n.vols {
 		first := v.gen()
 		for _, o := range n.w.Nodes {
@@ -46,7 +46,7 @@ func (d *descent) begin(n *Node) {
 }
 
 // begun records the parent of a disk's present generation, if that generation is new.
-func (d *descent) begun(v *Volume) {
+func (d *ancestry) begun(v *Volume) {
 	gen := v.gen()
 	if _, known := d.parent[gen]; known {
 		return
@@ -62,14 +62,14 @@ func (d *descent) begun(v *Volume) {
 }
 
 // answered notes a write that an application has been told is done.
-func (d *descent) answered(v *Volume, op *operation) {
-	if gen := v.shown(); op.begin > d.at[v.num] || d.stems(gen, d.truth[v.num]) {
+func (d *ancestry) answered(v *Volume, op *operation) {
+	if gen := v.shown(); op.begin > d.at[v.num] || d.descendsFrom(gen, d.truth[v.num]) {
 		d.truth[v.num], d.at[v.num] = gen, op.begin
 	}
 }
 
-// stems reports whether the generation gen equals the generation from, or descends from it.
-func (d *descent) stems(gen, from uint64) bool {
+// descendsFrom reports whether the generation gen equals the generation from, or descends from it.
+func (d *ancestry) descendsFrom(gen, from uint64) bool {
 	for ; gen != 0; gen = d.parent[gen] {
 		if gen == from {
 			return true
@@ -79,12 +79,12 @@ func (d *descent) stems(gen, from uint64) bool {
 }
 
 // forked reports whether two generations have diverged, so that neither descends from the other.
-func (d *descent) forked(a, b uint64) bool {
-	return a != 0 && b != 0 && !d.stems(a, b) && !d.stems(b, a)
+func (d *ancestry) forked(a, b uint64) bool {
+	return a != 0 && b != 0 && !d.descendsFrom(a, b) && !d.descendsFrom(b, a)
 }
 
 // everForked reports whether any generation has more than one child, which means that the history has diverged.
-func (d *descent) everForked() bool {
+func (d *ancestry) everForked() bool {
 	seen := map[uint64]bool{}
 	for _, p := range d.parent {
 		if seen[p] && p != 0 {
@@ -96,9 +96,9 @@ func (d *descent) everForked() bool {
 }
 
 // good reports whether the generation of a volume's disk has all answered writes.
-func (d *descent) good(v *Volume) bool { return d.stems(v.gen(), d.truth[v.num]) }
+func (d *ancestry) good(v *Volume) bool { return d.descendsFrom(v.gen(), d.truth[v.num]) }
 
 // hasChild reports whether any disk has begun a generation whose parent is gen.
-func (d *descent) hasChild(gen uint64) bool {
+func (d *ancestry) hasChild(gen uint64) bool {
 	return slices.Contains(slices.Collect(maps.Values(d.parent)), gen)
 }

@@ -5,32 +5,32 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
 // This file carries a Guard's questions to the core, and has the Guard backfill missing checksums, as the daemon does.
 
-// learnersID is the ID of the backfiller's request. No request of the core has it.
-const learnersID = 1 << 63
+// backfillID is the ID of the backfiller's request. No request of the core has it.
+const backfillID = 1 << 63
 
-// doubts is what the simulator keeps for those two jobs.
-type doubts struct {
-	wasRotten map[unit.Bit]bool // The Guard has read these blocks with corruption.
-	askedAt   map[uint64]int64
-	lateAt    int64 // When an answer has last taken a second or more.
+// backfillState is what the simulator keeps for those two jobs.
+type backfillState struct {
+	wasCorrupt map[unit.Bit]bool // The Guard has read these blocks with corruption.
+	askedAt    map[uint64]int64
+	lateAt     int64 // When an answer has last taken a second or more.
 
-	isLearning, isWoken bool
-	pause               int64
-	pages               uint64 // Those that the backfiller has yet to visit.
+	isBackfilling, isWoken bool
+	pause                  int64
+	pages                  uint64 // Those that the backfiller has yet to visit.
 }
 
 // Prospect implements checksum.Peers. A Guard that backfilled a corrupt block without asking a peer would make it the
 // truth, and the other checks demand the true data. So it does not hear that it may.
-func (s *storedSums) Prospect(d look.Doubt) look.Prospect {
+func (s *storedSums) Prospect(d compare.Unverified) compare.Prospect {
 	next := s.v.n.Core.Prospect(s.v.num, d)
-	for i := range uint64(look.QuestionBlocks) {
-		if s.wasRotten[unit.Bit(d.First+i)] {
+	for i := range uint64(compare.QuestionBlocks) {
+		if s.wasCorrupt[unit.Bit(d.First+i)] {
 			next.Final &^= 1 << i
 		}
 	}
@@ -38,7 +38,7 @@ func (s *storedSums) Prospect(d look.Doubt) look.Prospect {
 }
 
 // Ask implements checksum.Peers.
-func (s *storedSums) Ask(q look.Question) {
+func (s *storedSums) Ask(q compare.Question) {
 	s.v.n.tracef("volume %d asks %+v", s.v.num, q)
 	if s.askedAt == nil {
 		s.askedAt = map[uint64]int64{}
@@ -48,39 +48,39 @@ func (s *storedSums) Ask(q look.Question) {
 	s.v.n.step(&replication.Event{Kind: replication.EvQuestion, Vol: s.v.num, Question: &q})
 }
 
-// ServedInDoubt implements checksum.Peers.
-func (s *storedSums) ServedInDoubt(off uint64, bytes uint32) {
-	s.v.n.step(&replication.Event{Kind: replication.EvServedInDoubt, Vol: s.v.num, Sector: unit.SectorsOf(off), Bytes: bytes})
+// ServedUnverified implements checksum.Peers.
+func (s *storedSums) ServedUnverified(off uint64, bytes uint32) {
+	s.v.n.step(&replication.Event{Kind: replication.EvServedUnverified, Vol: s.v.num, Sector: unit.SectorsOf(off), Bytes: bytes})
 }
 
-// Unlearnt implements checksum.Host.
-func (s *storedSums) Unlearnt() {
-	if s.isWoken = true; !s.isLearning {
+// NeedsBackfill implements checksum.Host.
+func (s *storedSums) NeedsBackfill() {
+	if s.isWoken = true; !s.isBackfilling {
 		s.pause = s.v.n.w.sumDice.Between(1e6, 1e6<<s.v.n.w.sumDice.Intn(14))
-		s.learnLater()
+		s.backfillLater()
 	}
 }
 
-func (s *storedSums) learnLater() {
-	s.isLearning = true
+func (s *storedSums) backfillLater() {
+	s.isBackfilling = true
 	s.v.n.w.after(s.pause, func() {
 		s.isWoken = false
-		s.learn(checksum.Survey, 0)
+		s.backfill(checksum.Survey, 0)
 	})
 }
 
-// learn begins a request of the backfiller. The disks of a run are smaller than a region.
-func (s *storedSums) learn(kind checksum.Kind, off uint64) {
+// backfill begins a request of the backfiller. The disks of a run are smaller than a region.
+func (s *storedSums) backfill(kind checksum.Kind, off uint64) {
 	if s.v.sums == s {
-		r := &guardedIO{ID: learnersID, Kind: kind, Off: off}
+		r := &guardedIO{ID: backfillID, Kind: kind, Off: off}
 		s.requests = append(s.requests, r)
 		s.guard.Start(&r.Request)
 		s.planTick()
 	}
 }
 
-// learnt follows the end of such a request.
-func (s *storedSums) learnt(r *guardedIO, result checksum.Result) {
+// backfilled follows the end of such a request.
+func (s *storedSums) backfilled(r *guardedIO, result checksum.Result) {
 	if r.Kind == checksum.Survey {
 		s.pages = result.Pages
 	} else {
@@ -89,17 +89,17 @@ func (s *storedSums) learnt(r *guardedIO, result checksum.Result) {
 	}
 	switch {
 	case s.pages != 0:
-		s.learn(checksum.Relearn, uint64(mathbits.TrailingZeros64(s.pages))*checksum.PageBytes)
+		s.backfill(checksum.BackfillPage, uint64(mathbits.TrailingZeros64(s.pages))*checksum.PageBytes)
 	case s.isWoken:
 		s.pause = min(max(2*s.pause, Second), 20*Second)
-		s.learnLater()
+		s.backfillLater()
 	default:
-		s.isLearning = false
+		s.isBackfilling = false
 	}
 }
 
 // hear takes the end of a question. s may be nil.
-func (s *storedSums) hear(a look.Answer) {
+func (s *storedSums) hear(a compare.Answer) {
 	if s == nil {
 		return
 	}

@@ -167,7 +167,7 @@ func TestWriteThatAKernelGotBeforeAReconnectIsRepeated(t *testing.T) {
 
 // A is promoted while its disconnect from B waits for its turn, so B has not stored Outdated. A excludes B all the same, and
 // B must not become UpToDate for a Primary without a disk.
-func TestDiskThatAKernelHasExcusedStaysOutdated(t *testing.T) {
+func TestDiskThatAKernelHasExcludedStaysOutdated(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.use(nA, 0, 1)
 		s.Nodes[nA].Command(promotion)

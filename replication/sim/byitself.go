@@ -29,7 +29,7 @@ import (
 // givesWayByItself reports whether the daemon would demote the Primary n once the core says that n was replaced. As in
 // DRBD, the daemon does so only under force-secondary and while requests are suspended. A Primary that fails its
 // requests instead is left to its applications, unless its forced demotion has already begun.
-func (s *saga) givesWayByItself(n *Node) bool {
+func (s *clusterRun) givesWayByItself(n *Node) bool {
 	now := n.Core.Status()
 	return s.Conf.Res.ForceSecondary && (now.SuspQuorum || now.SuspNoData || now.FailIO || s.resuming[n] && !n.Core.Primary())
 }
@@ -39,20 +39,20 @@ func (n *Node) saysReplaced() bool { return slices.ContainsFunc(n.Core.Status().
 // mayDemoteByForce reports whether the operator may run "secondary --force" on n during a repair. Under a record the
 // command is allowed only for a Primary that would not give way by itself. The Primary must also say that it was
 // replaced, unless its successor has lost a vote that the majority needed.
-func (s *saga) mayDemoteByForce(n *Node) bool {
+func (s *clusterRun) mayDemoteByForce(n *Node) bool {
 	return !s.promised || (n.saysReplaced() || s.isReplacedByLostVoter(n)) && !s.givesWayByItself(n)
 }
 
-// judgeGivingWay fails the run if a Primary under a record gives way by itself, and nobody has replaced it.
-func (s *saga) judgeGivingWay(n *Node) {
+// checkGivingWay fails the run if a Primary under a record gives way by itself, and nobody has replaced it.
+func (s *clusterRun) checkGivingWay(n *Node) {
 	if s.promised && (n.Core.Primary() || s.resuming[n]) && !n.Core.Status().FailIO && !n.saysReplaced() && !s.mustGiveWay(n) {
 		s.failf("node %d gives way, although it has not been replaced\n%s", n.ID, s.Dump())
 	}
 }
 
-// judgeGivenUp fails the run if a node under a record goes StandAlone although no operator or handler asked for it. A
+// checkGivenUp fails the run if a node under a record goes StandAlone although no operator or handler asked for it. A
 // refusal for differing sizes is tolerated. Runs with garbled packets are not checked.
-func (s *saga) judgeGivenUp(n *Node, t *replication.Transition) {
+func (s *clusterRun) checkGivenUp(n *Node, t *replication.Transition) {
 	if t.Kind != replication.StConn || state.Conn(t.To) != state.StandAlone || !s.promised || s.garble != nil {
 		return
 	}

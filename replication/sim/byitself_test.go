@@ -22,7 +22,7 @@ func TestPrimaryResumesBehindItsFollower(t *testing.T) {
 		write := s.submit(nA, replication.OpWrite, 0)
 		s.until("n1 uuid", func() {})
 		s.Run(100e6)
-		s.vol(nA).disk.mend()
+		s.vol(nA).disk.endFaults()
 		s.replaceEngine(s.Nodes[nA])
 		s.Wait(30*Second, "an answer", func() bool { s.resumeAll(); return write.Done })
 		s.ends(write, 0)
@@ -31,14 +31,14 @@ func TestPrimaryResumesBehindItsFollower(t *testing.T) {
 
 // The Primary begins a generation without its disk, gets that disk back, and loses its peers.
 func TestPrimaryWithoutQuorumMeetsItsOwnNextGeneration(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 71020944, Skewed: true, Stalls: true}); l.Fail != nil {
+	if l := RunCluster(Options{Seed: 71020944, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
 
 // The Primary's only good disk fails just when it has stored the next generation, and is then attached again.
 func TestPrimaryAttachesItsDiskOfTheNextGeneration(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 71023048, Skewed: true, Stalls: true}); l.Fail != nil {
+	if l := RunCluster(Options{Seed: 71023048, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
@@ -89,8 +89,8 @@ func TestOnlyTheReplacedPrimaryGivesWay(t *testing.T) {
 }
 
 // A replaced Primary meets an Inconsistent disk of a newer generation, whose states arrive late.
-func TestLifeWithAnInconsistentDiskAheadOfThePrimary(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 75121204, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+func TestRunWithAnInconsistentDiskAheadOfThePrimary(t *testing.T) {
+	if l := RunCluster(Options{Seed: 75121204, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
 		t.Fatal(l.Fail)
 	}
 }

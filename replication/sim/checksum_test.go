@@ -116,7 +116,7 @@ func TestResyncInterrupted(t *testing.T) {
 				p.revive()
 			}
 			stop()
-			p.mend()
+			p.endFaults()
 			p.Wait(60*Second, "requests are answered", p.Quiet)
 			p.Run(Second)
 			p.CheckSettled()

@@ -46,8 +46,8 @@ import (
 // These disks are smaller than a region, and their Guards never lack memory. The area takes no room from the data, and the
 // epoch is not in the superblock. Package sumcrash covers several regions, memory and epochs.
 
-// ledger is what a disk's checksums have to know. The disks of a run are smaller than a region.
-type ledger struct {
+// expectedChecksums is what a disk's checksums have to know. The disks of a run are smaller than a region.
+type expectedChecksums struct {
 	hasSum    []bool    // By block.
 	writtenAt []int64   // By block: when a change last began or ended.
 	refusals  []refusal // By block.
@@ -63,8 +63,8 @@ const (
 	mayBeTainted // A part of it was written afterwards, so it may fail its checksum whatever it has.
 )
 
-// judged is what has happened during a request.
-type judged struct {
+// observed is what has happened during a request.
+type observed struct {
 	isOverlaid bool // Another request has changed one of its blocks.
 	isUpset    bool // An error may have cost the disk its checksums.
 	hasBadEdge bool // The disk has failed to read a block of which it wants a part.
@@ -92,13 +92,13 @@ func (r *guardedIO) changesSums() bool {
 	return r.Kind == checksum.Write || r.Kind == checksum.Discard || r.Kind == checksum.WriteZeroes || r.Kind == checksum.Forget
 }
 
-// judgeAttach lets a disk have only hints if it has a new epoch, or was left with its region open.
-func (v *Volume) judgeAttach(hasNewSeal bool) {
-	l, w := &v.disk.ledger, v.n.w
+// checkAttach lets a disk have only hints if it has a new epoch, or was left with its region open.
+func (v *Volume) checkAttach(hasNewEpoch bool) {
+	l, w := &v.disk.expectedChecksums, v.n.w
 	wasStored := l.isStored
 	switch l.isStored = false; {
 	case !slices.Contains(l.hasSum, true):
-	case !hasNewSeal && wasStored:
+	case !hasNewEpoch && wasStored:
 		w.Cover["checksums: an attach finds them"]++
 		return
 	default:
@@ -107,9 +107,9 @@ func (v *Volume) judgeAttach(hasNewSeal bool) {
 	clear(l.hasSum)
 }
 
-// excuseAll follows an error after which the Guard may forget its sums.
-func (s *storedSums) excuseAll() {
-	clear(s.v.disk.ledger.hasSum)
+// tolerateAll follows an error after which the Guard may forget its sums.
+func (s *storedSums) tolerateAll() {
+	clear(s.v.disk.expectedChecksums.hasSum)
 	for _, r := range s.requests {
 		r.isUpset = true
 	}
@@ -125,7 +125,7 @@ func (s *storedSums) noteStart(r *guardedIO) {
 	r.begunAt, r.changes = s.v.n.w.now, s.v.n.w.changes
 	s.noteChange(r)
 	first, end := blocksOf(&r.Request)
-	if hasSum := s.v.disk.ledger.hasSum[first:end]; r.changesSums() {
+	if hasSum := s.v.disk.expectedChecksums.hasSum[first:end]; r.changesSums() {
 		clear(hasSum)
 	} else {
 		r.hadSum = slices.Clone(hasSum)
@@ -134,7 +134,7 @@ func (s *storedSums) noteStart(r *guardedIO) {
 
 func (s *storedSums) noteChange(r *guardedIO) {
 	for b, end := blocksOf(&r.Request); b < end && r.changesSums(); b++ {
-		s.v.disk.ledger.writtenAt[b] = s.v.n.w.now
+		s.v.disk.expectedChecksums.writtenAt[b] = s.v.n.w.now
 	}
 }
 
@@ -144,9 +144,9 @@ func (s *storedSums) noteRead(x *checksum.IO, o outcome) {
 	isInRead := func(at unit.Sector) bool { return at >= from && at < from+unit.Sector(len(o.data)) }
 	for _, r := range s.requests {
 		r.hasBadEdge = r.hasBadEdge || x.IsOwn && o.errno != 0 && shareBlock(&r.Request, &x.Request)
-		if r.Kind == checksum.Learn { // The comparison before has found the copies equal. Nothing can tell corruption that has come since.
-			maps.DeleteFunc(d.rotten, func(at unit.Sector, _ uint64) bool {
-				return isInRead(at) && hasWholeBlock(&r.Request, unit.BitOf(at)) && (r.isUpset || !d.ledger.hasSum[unit.BitOf(at)])
+		if r.Kind == checksum.Backfill { // The comparison before has found the copies equal. Nothing can tell corruption that has come since.
+			maps.DeleteFunc(d.corrupt, func(at unit.Sector, _ uint64) bool {
+				return isInRead(at) && hasWholeBlock(&r.Request, unit.BitOf(at)) && (r.isUpset || !d.expectedChecksums.hasSum[unit.BitOf(at)])
 			})
 		}
 	}
@@ -154,16 +154,16 @@ func (s *storedSums) noteRead(x *checksum.IO, o outcome) {
 	if isSecond {
 		s.mayFail = s.mayFail[:0]
 	}
-	for at, value := range d.rotten {
+	for at, value := range d.corrupt {
 		if !isInRead(at) {
 			continue
 		}
-		if s.wasRotten == nil {
-			s.wasRotten = map[unit.Bit]bool{}
+		if s.wasCorrupt == nil {
+			s.wasCorrupt = map[unit.Bit]bool{}
 		}
-		if s.wasRotten[unit.BitOf(at)] = true; isSecond {
+		if s.wasCorrupt[unit.BitOf(at)] = true; isSecond {
 			b := unit.BitOf(at)
-			s.mayFail, d.ledger.refusals[b] = append(s.mayFail, b), max(d.ledger.refusals[b], wasRefused)
+			s.mayFail, d.expectedChecksums.refusals[b] = append(s.mayFail, b), max(d.expectedChecksums.refusals[b], wasRefused)
 		}
 		for _, r := range s.requests {
 			if r.trueValues == nil {
@@ -179,22 +179,22 @@ func (s *storedSums) Mismatch(off uint64) {
 	v, block := s.v, unit.BitOf(unit.SectorsOf(off))
 	v.n.tracef("block %d of volume %d fails its checksum", block, v.num)
 	switch {
-	case v.disk.ledger.refusals[block] == mayBeTainted:
+	case v.disk.expectedChecksums.refusals[block] == mayBeTainted:
 		v.n.w.Cover["checksums: corruption outlasts a write of a part of its block"]++
-		s.endRotLater(block)
+		s.endCorruptionLater(block)
 	case slices.Contains(s.mayFail, block):
 		v.n.w.Cover["checksums: a corrupt block is refused"]++
-		s.endRotLater(block)
+		s.endCorruptionLater(block)
 	case v.n.w.now > v.disk.reportsLossAt:
 		v.n.w.failf("node %d: block %d of volume %d fails its checksum, and has not been corrupted", v.n.ID, block, v.num)
 	}
 }
 
-// judge checks the end of a request. data are those of a read.
-func (s *storedSums) judge(r *guardedIO, result checksum.Result, data []uint64) {
+// evaluate checks the end of a request. data are those of a read.
+func (s *storedSums) evaluate(r *guardedIO, result checksum.Result, data []uint64) {
 	first, end := blocksOf(&r.Request)
 	for b := first; b < end && r.changesSums(); b++ {
-		if was := &s.v.disk.ledger.refusals[b]; hasWholeBlock(&r.Request, b) && result.Errno == 0 {
+		if was := &s.v.disk.expectedChecksums.refusals[b]; hasWholeBlock(&r.Request, b) && result.Errno == 0 {
 			*was = neverRefused
 		} else if *was == wasRefused {
 			*was = mayBeTainted
@@ -204,7 +204,7 @@ func (s *storedSums) judge(r *guardedIO, result checksum.Result, data []uint64) 
 		return
 	}
 	isUndisturbed := !r.isOverlaid && !r.isUpset
-	hasSum := s.v.disk.ledger.hasSum
+	hasSum := s.v.disk.expectedChecksums.hasSum
 	for b := first; b < end && isUndisturbed; b++ {
 		switch {
 		case r.Kind == checksum.FindHole && r.hadSum[b-first] && !areZero(s.v.disk.now.data[b.Sector():][:unit.SectorsPerBit]):
@@ -212,13 +212,13 @@ func (s *storedSums) judge(r *guardedIO, result checksum.Result, data []uint64) 
 		case !hasWholeBlock(&r.Request, b):
 		case r.Kind == checksum.Write:
 			hasSum[b] = true
-		case (r.Kind == checksum.Learn || r.Kind == checksum.Examine) && !result.Lacks && s.guard.Stats().Hinted == 0:
+		case (r.Kind == checksum.Backfill || r.Kind == checksum.Examine) && !result.Lacks && s.guard.Stats().Hinted == 0:
 			hasSum[b] = hasSum[b] || !areZero(data[b.Sector()-unit.SectorsOf(r.Off):][:unit.SectorsPerBit])
 		}
 	}
 	for i, value := range data {
-		if isRotten(value) {
-			data[i] = s.judgeRot(r, unit.BitOf(unit.SectorsOf(r.Off)+unit.Sector(i)), value)
+		if isCorrupt(value) {
+			data[i] = s.checkCorruption(r, unit.BitOf(unit.SectorsOf(r.Off)+unit.Sector(i)), value)
 		}
 	}
 }
@@ -227,8 +227,8 @@ func areZero(values []uint64) bool {
 	return !slices.ContainsFunc(values, func(value uint64) bool { return value != 0 })
 }
 
-// judgeRot checks a corrupt value that a read has brought, and returns the value that the core gets.
-func (s *storedSums) judgeRot(r *guardedIO, block unit.Bit, value uint64) uint64 {
+// checkCorruption checks a corrupt value that a read has brought, and returns the value that the core gets.
+func (s *storedSums) checkCorruption(r *guardedIO, block unit.Bit, value uint64) uint64 {
 	v := s.v
 	first, _ := blocksOf(&r.Request)
 	isChecked := !r.isOverlaid && !r.isUpset && (!r.hasBadEdge || hasWholeBlock(&r.Request, block))
@@ -241,7 +241,7 @@ func (s *storedSums) judgeRot(r *guardedIO, block unit.Bit, value uint64) uint64
 	case r.Kind == checksum.Read:
 		v.n.w.Cover["checksums: corruption gets past, and no good copy is in reach"]++
 	}
-	if v.n.Core.ReadsForLook(r.io.ID) {
+	if v.n.Core.ReadsForComparison(r.io.ID) {
 		return value
 	}
 	return r.trueValues[value]
@@ -263,21 +263,21 @@ func (s *storedSums) hadGoodCopyInReach(r *guardedIO, block unit.Bit) bool {
 		return false // Beside two Primaries only an equal copy counts.
 	}
 	isQuiet := func(o *Volume) bool {
-		return o.sums != nil && o.Disk() == state.UpToDate && !o.disk.ill() && slices.Max(o.disk.ledger.writtenAt[first:end]) < r.begunAt-quietFor
+		return o.sums != nil && o.Disk() == state.UpToDate && !o.disk.ill() && slices.Max(o.disk.expectedChecksums.writtenAt[first:end]) < r.begunAt-quietFor
 	}
 	return isQuiet(v) && slices.ContainsFunc(w.Nodes, func(n *Node) bool {
 		o := n.volume(v.num)
 		if n == v.n || n.Core == nil || !isQuiet(o) || !v.isInSyncWith(n) || !o.isInSyncWith(v.n) {
 			return false
 		}
-		isRotten := slices.ContainsFunc(slices.Collect(maps.Keys(o.disk.rotten)), func(at unit.Sector) bool { return unit.BitOf(at) == block })
-		return !isRotten && !o.sums.wasRotten[block] && (o.disk.ledger.hasSum[block] || o.fitsStoredPage(block))
+		isCorrupt := slices.ContainsFunc(slices.Collect(maps.Keys(o.disk.corrupt)), func(at unit.Sector) bool { return unit.BitOf(at) == block })
+		return !isCorrupt && !o.sums.wasCorrupt[block] && (o.disk.expectedChecksums.hasSum[block] || o.fitsStoredPage(block))
 	})
 }
 
 func (v *Volume) isInSyncWith(peer *Node) bool {
 	for _, c := range v.n.Core.Status().Conns {
-		if c.Peer == peer.ID && c.AnswersLooks {
+		if c.Peer == peer.ID && c.AnswersComparisons {
 			return slices.ContainsFunc(c.Devices, func(p replication.PeerDeviceStatus) bool {
 				return p.Vol == int(v.num) && p.Repl == state.Established && p.Disk == state.UpToDate && p.OutOfSync == 0
 			})
@@ -290,5 +290,5 @@ func (v *Volume) isInSyncWith(peer *Node) bool {
 func (v *Volume) fitsStoredPage(block unit.Bit) bool {
 	d := v.disk
 	sum := checksum.Of(bytesOf(d.now.data[block.Sector():][:unit.SectorsPerBit]))
-	return v.sums.stored != nil && checksum.At(v.sums.stored, int(block)) == sum && d.ledger.writtenAt[block] < v.sums.attachedAt
+	return v.sums.stored != nil && checksum.At(v.sums.stored, int(block)) == sum && d.expectedChecksums.writtenAt[block] < v.sums.attachedAt
 }

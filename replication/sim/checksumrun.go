@@ -5,22 +5,22 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
 
 // This file has the troubles and the final proof of runs with Options.Checksums.
 
-// rotLasts is for how long a block stays corrupt after it has failed its checksum. No repair can help if the only good copy
+// corruptionLasts is for how long a block stays corrupt after it has failed its checksum. No repair can help if the only good copy
 // has been corrupted, and the repairs of a run rely on that copy.
-const rotLasts = 15 * Second
+const corruptionLasts = 15 * Second
 
-// endRotLater follows a mismatch. Many reads may meet one block, so it sets the timers at most once a second.
-func (s *storedSums) endRotLater(block unit.Bit) {
+// endCorruptionLater follows a mismatch. Many reads may meet one block, so it sets the timers at most once a second.
+func (s *storedSums) endCorruptionLater(block unit.Bit) {
 	now := s.v.n.w.now
 	if at, isSet := s.refusedAt[block]; isSet && now-at < Second {
 		return
@@ -31,9 +31,9 @@ func (s *storedSums) endRotLater(block unit.Bit) {
 }
 
 func (d *Disk) healLater(block unit.Bit) {
-	was := maps.Clone(d.rotten)
-	d.w.after(rotLasts, func() {
-		maps.DeleteFunc(d.rotten, func(at unit.Sector, value uint64) bool {
+	was := maps.Clone(d.corrupt)
+	d.w.after(corruptionLasts, func() {
+		maps.DeleteFunc(d.corrupt, func(at unit.Sector, value uint64) bool {
 			isOverdue := unit.BitOf(at) == block && was[at] == value
 			if isOverdue {
 				d.w.Cover["checksums: refused corruption is not repaired in time"]++
@@ -45,8 +45,8 @@ func (d *Disk) healLater(block unit.Bit) {
 
 // acceptLater plays an operator who accepts a tainted block that no repair has helped. Its corruption has ended by then.
 func (s *storedSums) acceptLater(block unit.Bit) {
-	s.v.n.w.after(rotLasts+1, func() {
-		if s.v.sums == s && s.v.disk.ledger.refusals[block] == mayBeTainted {
+	s.v.n.w.after(corruptionLasts+1, func() {
+		if s.v.sums == s && s.v.disk.expectedChecksums.refusals[block] == mayBeTainted {
 			s.forget(block)
 		}
 	})
@@ -64,7 +64,7 @@ func (s *storedSums) forget(block unit.Bit) {
 
 // someSummedBlock returns a block that must have a checksum.
 func (d *Disk) someSummedBlock(dice *Rand) (unit.Bit, bool) {
-	hasSum := d.ledger.hasSum
+	hasSum := d.expectedChecksums.hasSum
 	if !slices.Contains(hasSum, true) {
 		return 0, false
 	}
@@ -78,8 +78,8 @@ func (d *Disk) someSummedBlock(dice *Rand) (unit.Bit, bool) {
 	return unit.Bit(b), true
 }
 
-// rotSummedBlocks corrupts a block on some disk with checksums, attached or not. Often an application then reads it.
-func (w *World) rotSummedBlocks() {
+// corruptChecksummedBlocks corrupts a block on some disk with checksums, attached or not. Often an application then reads it.
+func (w *World) corruptChecksummedBlocks() {
 	dice := w.sumDice
 	if dice == nil || !dice.Chance(0.4) {
 		return
@@ -94,7 +94,7 @@ func (w *World) rotSummedBlocks() {
 	}
 	at := block.Sector() + unit.Sector(dice.Intn(unit.SectorsPerBit))
 	n.tracef("sector %d of volume %d is corrupted", at, v.num)
-	v.disk.rot(at)
+	v.disk.corruptSector(at)
 	if n.Core == nil || !n.open() || w.migrating || dice.Chance(0.3) {
 		return
 	}
@@ -119,8 +119,8 @@ func (w *World) proveSums(p *Node, repair func()) {
 			}
 		}
 		if len(disks) >= leastCopies {
-			v.learnAllSums(disks)
-			v.readFreshRot(disks)
+			v.backfillAllSums(disks)
+			v.readFreshCorruption(disks)
 		}
 	}
 	repair()
@@ -133,8 +133,8 @@ func (j *job) await(w *World, what string) {
 	}
 }
 
-// learnAllSums scrubs a volume until nothing is left to do.
-func (v *Volume) learnAllSums(disks []*Volume) {
+// backfillAllSums scrubs a volume until nothing is left to do.
+func (v *Volume) backfillAllSums(disks []*Volume) {
 	w := v.n.w
 	d, _ := v.status()
 	size := unit.BitOf(d.Size).Sector()
@@ -143,27 +143,27 @@ func (v *Volume) learnAllSums(disks []*Volume) {
 		for from := unit.Sector(0); from < size; from += step {
 			end := min(from+step, size)
 			if !areZero(disks[0].disk.now.data[from:end]) || from == 0 {
-				v.withCopies(func(ctx context.Context, copies mend.Volume) {
-					w.scrubUntilSound(ctx, copies, v.num, mend.Range{Offset: from.Bytes(), Bytes: uint32((end - from).Bytes())})
+				v.withCopies(func(ctx context.Context, copies repair.Volume) {
+					w.scrubUntilSound(ctx, copies, v.num, repair.Range{Offset: from.Bytes(), Bytes: uint32((end - from).Bytes())})
 				}).await(w, "the learning of checksums")
 			}
 		}
 	}
 	for _, o := range disks { // No scrub reaches the corruption behind the volume.
-		maps.DeleteFunc(o.disk.rotten, func(at unit.Sector, _ uint64) bool { return at >= size })
+		maps.DeleteFunc(o.disk.corrupt, func(at unit.Sector, _ uint64) bool { return at >= size })
 		if o.sums != nil {
-			maps.DeleteFunc(o.sums.wasRotten, func(b unit.Bit, _ bool) bool { return b.Sector() >= size })
+			maps.DeleteFunc(o.sums.wasCorrupt, func(b unit.Bit, _ bool) bool { return b.Sector() >= size })
 		}
 	}
 	scrub()
-	isUnlearnt := func(o *Volume) bool { return o.sums != nil && o.sums.isLearning }
-	if !w.Until(120*Second, func() bool { return !slices.ContainsFunc(disks, isUnlearnt) }) {
+	needsBackfill := func(o *Volume) bool { return o.sums != nil && o.sums.isBackfilling }
+	if !w.Until(120*Second, func() bool { return !slices.ContainsFunc(disks, needsBackfill) }) {
 		w.failf("the disks of volume %d have not learnt their checksums within two minutes\n%s", v.num, w.Dump())
 	}
 	scrub() // This shows the checker which blocks have a sure checksum.
 	for _, o := range disks {
 		for b := range unit.BitOf(size) {
-			if o.sums != nil && !o.disk.ledger.hasSum[b] && !areZero(o.disk.now.data[b.Sector():][:unit.SectorsPerBit]) {
+			if o.sums != nil && !o.disk.expectedChecksums.hasSum[b] && !areZero(o.disk.now.data[b.Sector():][:unit.SectorsPerBit]) {
 				w.failf("node %d: block %d of volume %d has no checksum after a scrub\n%s", o.n.ID, b, v.num, w.Dump())
 			}
 		}
@@ -171,54 +171,54 @@ func (v *Volume) learnAllSums(disks []*Volume) {
 	w.Cover["checksums: all are learnt"]++
 }
 
-func (w *World) scrubUntilSound(ctx context.Context, copies mend.Volume, vol uint16, r mend.Range) {
+func (w *World) scrubUntilSound(ctx context.Context, copies repair.Volume, vol uint16, r repair.Range) {
 	for range 10 {
-		report, err := copies.Learn(ctx, r, leastCopies)
-		if err == nil && len(report.Blocks) == 0 && report.Learnt == 0 && report.Lacking == 0 {
+		report, err := copies.Backfill(ctx, r, leastCopies)
+		if err == nil && len(report.Blocks) == 0 && report.Backfilled == 0 && report.Missing == 0 {
 			return
 		}
 		for _, b := range report.Blocks {
 			w.keepOneTrueCopy(vol, b)
 			if err == nil {
-				_, err = copies.Mend(ctx, b, w.repairing(int(vol))(b))
+				_, err = copies.Repair(ctx, b, w.repairing(int(vol))(b))
 			}
 		}
 	}
 }
 
 // keepOneTrueCopy ends the corruption of one copy if all are corrupt.
-func (w *World) keepOneTrueCopy(vol uint16, b mend.Block) {
+func (w *World) keepOneTrueCopy(vol uint16, b repair.Block) {
 	isInBlock := func(at unit.Sector) bool { return unit.BitOf(at) == unit.BitOf(unit.SectorsOf(b.Offset)) }
-	diskOf := func(c look.Copy) *Disk { return w.Nodes[c.Node].volume(vol).disk }
-	isWhole := func(c look.Copy) bool {
-		return !slices.ContainsFunc(slices.Collect(maps.Keys(diskOf(c).rotten)), isInBlock)
+	diskOf := func(c compare.Copy) *Disk { return w.Nodes[c.Node].volume(vol).disk }
+	isWhole := func(c compare.Copy) bool {
+		return !slices.ContainsFunc(slices.Collect(maps.Keys(diskOf(c).corrupt)), isInBlock)
 	}
 	if !slices.ContainsFunc(b.Copies, isWhole) {
-		maps.DeleteFunc(diskOf(b.Copies[0]).rotten, func(at unit.Sector, _ uint64) bool { return isInBlock(at) })
+		maps.DeleteFunc(diskOf(b.Copies[0]).corrupt, func(at unit.Sector, _ uint64) bool { return isInBlock(at) })
 	}
 }
 
-// readFreshRot corrupts a block on all disks but one, and has an application read it.
-func (v *Volume) readFreshRot(disks []*Volume) {
+// readFreshCorruption corrupts a block on all disks but one, and has an application read it.
+func (v *Volume) readFreshCorruption(disks []*Volume) {
 	w, dice := v.n.w, v.n.w.sumDice
 	spared := disks[dice.Intn(len(disks))]
-	rotting := slices.DeleteFunc(slices.Clone(disks), func(o *Volume) bool { return o == spared || o.sums == nil })
-	if len(rotting) == 0 || slices.ContainsFunc(rotting, (*Volume).isWornOut) {
+	corrupting := slices.DeleteFunc(slices.Clone(disks), func(o *Volume) bool { return o == spared || o.sums == nil })
+	if len(corrupting) == 0 || slices.ContainsFunc(corrupting, (*Volume).isWornOut) {
 		return
 	}
-	block, ok := rotting[0].disk.someSummedBlock(dice)
+	block, ok := corrupting[0].disk.someSummedBlock(dice)
 	if d, _ := v.status(); !ok || (block+1).Sector() > d.Size || areZero(spared.disk.now.data[block.Sector():][:unit.SectorsPerBit]) {
 		return
 	}
-	for _, o := range rotting {
+	for _, o := range corrupting {
 		o.n.tracef("block %d of volume %d is corrupted", block, v.num)
-		o.disk.rot(block.Sector() + unit.Sector(dice.Intn(unit.SectorsPerBit)))
+		o.disk.corruptSector(block.Sector() + unit.Sector(dice.Intn(unit.SectorsPerBit)))
 	}
-	isRotten := func(o *Volume) bool {
-		return slices.ContainsFunc(slices.Collect(maps.Keys(o.disk.rotten)), func(at unit.Sector) bool { return unit.BitOf(at) == block })
+	isCorrupt := func(o *Volume) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(o.disk.corrupt)), func(at unit.Sector) bool { return unit.BitOf(at) == block })
 	}
 	mismatches := func() (n uint64) {
-		for _, o := range rotting {
+		for _, o := range corrupting {
 			if o.sums != nil {
 				n += o.sums.guard.Stats().Mismatches
 			}
@@ -231,9 +231,9 @@ func (v *Volume) readFreshRot(disks []*Volume) {
 		w.failf("node %d cannot read block %d of volume %d, of which node %d has a good copy\n%s", v.n.ID, block, v.num, spared.n.ID, w.Dump())
 	}
 	if mismatches() == before { // The read has gone to the good copy.
-		v.scrub(mend.Range{Offset: block.Sector().Bytes(), Bytes: unit.BlockSize}, onlyUnreadable)
+		v.scrub(repair.Range{Offset: block.Sector().Bytes(), Bytes: unit.BlockSize}, onlyUnreadable)
 	}
-	if !w.Until(rotLasts-Second, func() bool { return !slices.ContainsFunc(rotting, isRotten) }) {
+	if !w.Until(corruptionLasts-Second, func() bool { return !slices.ContainsFunc(corrupting, isCorrupt) }) {
 		w.failf("block %d of volume %d is not repaired from node %d\n%s", block, v.num, spared.n.ID, w.Dump())
 	}
 	if slices.ContainsFunc(disks, func(o *Volume) bool { return o.Disk() != state.UpToDate }) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -30,7 +30,7 @@ type storedSums struct {
 	refusedAt  map[unit.Bit]int64
 	attachedAt int64
 	stored     []byte // The pages at the attach, if a crash has left the region open.
-	doubts
+	backfillState
 	isLettingGo bool // The Guard's own I/O takes no time.
 }
 
@@ -39,7 +39,7 @@ type guardedIO struct {
 	checksum.Request
 	io     *replication.DiskIO // It is nil for a request of the backfiller or the operator.
 	isHole bool
-	judged
+	observed
 }
 
 // ownIO is an operation of the Guard for which the core need not wait: one on its area, its flush, or one for the backfiller.
@@ -51,7 +51,7 @@ type ownIO struct {
 // keepSums has the disks of a run keep checksums. It has to be called before they are attached.
 func (w *World) keepSums(seed uint64) {
 	w.sumDice = &Rand{seed ^ 0x5035}
-	w.mendsBadSectors = true
+	w.repairsBadSectors = true
 	isMixed := w.sumDice.Chance(0.3)
 	for _, n := range w.Nodes {
 		for _, v := range n.vols {
@@ -67,7 +67,7 @@ func (d *Disk) makeRoomForSums() {
 	area := areaOf(d)
 	d.now.sums, d.stable.sums = make([]byte, area.End-area.Start), make([]byte, area.End-area.Start)
 	blocks := area.Start / unit.BlockSize
-	d.ledger = ledger{hasSum: make([]bool, blocks), writtenAt: make([]int64, blocks), refusals: make([]refusal, blocks)}
+	d.expectedChecksums = expectedChecksums{hasSum: make([]bool, blocks), writtenAt: make([]int64, blocks), refusals: make([]refusal, blocks)}
 }
 
 // areaOf returns the first area beyond the data of a disk.
@@ -79,7 +79,7 @@ func areaOf(d *Disk) checksum.Area {
 	}
 }
 
-func (d *Disk) setSeal(seal uint64) { d.now.seal, d.stable.seal = seal, seal }
+func (d *Disk) setEpoch(epoch uint64) { d.now.epoch, d.stable.epoch = epoch, epoch }
 
 // startSums gives a disk that is being attached its Guard. Now and then it goes without, as under kernel DRBD.
 func (v *Volume) startSums() {
@@ -89,22 +89,22 @@ func (v *Volume) startSums() {
 	}
 	if w.sumDice.Chance(0.03) && !w.alwaysKeepsSums {
 		w.Cover["checksums: a disk is attached without them"]++
-		d.setSeal(0)
+		d.setEpoch(0)
 		return
 	}
 	plan := checksum.Plan{Area: areaOf(d)}
 	label, hasLabel := checksum.DecodeLabel(plan.Area, d.now.sums[plan.LabelAt()-plan.Start:])
-	if plan.Label, plan.IsNew = label, !hasLabel || label.Seal != d.now.seal; plan.IsNew {
-		plan.Label = checksum.Label{Seal: w.sumDice.Uint64() | 1, IsBlank: w.sumDice.Chance(0.5)}
-		d.setSeal(plan.Seal)
+	if plan.Label, plan.IsNew = label, !hasLabel || label.Epoch != d.now.epoch; plan.IsNew {
+		plan.Label = checksum.Label{Epoch: w.sumDice.Uint64() | 1, IsBlank: w.sumDice.Chance(0.5)}
+		d.setEpoch(plan.Epoch)
 	}
-	v.judgeAttach(plan.IsNew)
+	v.checkAttach(plan.IsNew)
 	v.sums = &storedSums{v: v, area: plan.Area, scratch: make([]byte, 33*unit.BlockSize), refusedAt: map[unit.Bit]int64{}}
 	if v.sums.attachedAt = w.now; !plan.IsNew && plan.IsOpen(0) {
 		v.sums.stored = bytes.Clone(d.now.sums[unit.BlockSize:])
 	}
 	v.sums.guard = checksum.New(plan, v.sums, v.sums)
-	v.sums.Unlearnt()
+	v.sums.NeedsBackfill()
 }
 
 // letSumsGo closes the open regions of a disk that is being detached, unless that disk fails or hangs.
@@ -122,21 +122,21 @@ func (v *Volume) letSumsGo() {
 		return
 	}
 	s.isLettingGo = true
-	wasLearning := len(s.requests) > 0 // A Relearn that still waits for its page keeps the region open.
+	wasBackfilling := len(s.requests) > 0 // A Relearn that still waits for its page keeps the region open.
 	s.guard.Settle(func() {})
 	for len(s.own) > 0 {
 		s.endOwn(s.own[0])
 	}
 	stats := s.guard.Stats()
-	if d.ledger.isStored = stats.Hinted == 0 && stats.Surveyed > 0; stats.OpenRegions > 0 && !wasLearning {
+	if d.expectedChecksums.isStored = stats.Hinted == 0 && stats.Surveyed > 0; stats.OpenRegions > 0 && !wasBackfilling {
 		d.w.failf("node %d: volume %d is detached, and its region stays open", v.n.ID, v.num)
 	}
-	d.ledger.isStored = d.ledger.isStored && stats.OpenRegions == 0
+	d.expectedChecksums.isStored = d.expectedChecksums.isStored && stats.OpenRegions == 0
 }
 
-var kindsOfReads = map[look.Reading]checksum.Kind{
-	look.Checked: checksum.Read, look.Examining: checksum.Examine, look.Learning: checksum.Learn, look.Forgetting: checksum.Forget,
-	look.Vouching: checksum.Vouch,
+var kindsOfReads = map[compare.Reading]checksum.Kind{
+	compare.Checked: checksum.Read, compare.Examining: checksum.Examine, compare.Backfilling: checksum.Backfill, compare.Forgetting: checksum.Forget,
+	compare.Vouching: checksum.Vouch,
 }
 
 // start gives an operation of the core to the Guard.
@@ -150,9 +150,9 @@ func (s *storedSums) start(io *replication.DiskIO) {
 		r.Kind = checksum.Discard
 	case io.Op == replication.OpWriteZeroes:
 		r.Kind = checksum.WriteZeroes
-	case io.Reading == look.Forgetting:
+	case io.Reading == compare.Forgetting:
 		r.Kind = checksum.Forget
-	case io.MapOnly && io.Sum == replication.StoredSum:
+	case io.MapOnly && io.DigestAlg == replication.StoredChecksum:
 		r.Kind, r.Mem = checksum.Lookup, make([]byte, checksum.SumBytes)
 	case io.MapOnly:
 		r.Kind = checksum.FindHole
@@ -173,7 +173,7 @@ func (s *storedSums) request(id uint64) *guardedIO {
 // Issue implements checksum.Host.
 func (s *storedSums) Issue(x *checksum.IO) {
 	switch {
-	case x.Kind == checksum.Flush || x.Off >= s.area.Start || x.IsReplacement() || x.IsOwn && x.ID == learnersID:
+	case x.Kind == checksum.Flush || x.Off >= s.area.Start || x.IsReplacement() || x.IsOwn && x.ID == backfillID:
 		s.startOwn(x)
 	case x.Kind == checksum.Read:
 		s.read(x)
@@ -202,7 +202,7 @@ func (s *storedSums) onData(x *checksum.IO, op replication.Op) *replication.Disk
 
 func (s *storedSums) endRead(x *checksum.IO, o outcome) {
 	s.noteRead(x, o)
-	s.v.disk.addRot(unit.SectorsOf(x.Off), o.data)
+	s.v.disk.addCorruption(unit.SectorsOf(x.Off), o.data)
 	clear(x.Mem)
 	putValues(x.Mem, o.data)
 	s.done(x, o.errno)
@@ -260,7 +260,7 @@ func (s *storedSums) endOwn(x *ownIO) {
 
 func (s *storedSums) done(x *checksum.IO, errno int32) {
 	if errno != 0 && (x.FUA || x.Kind == checksum.Flush || x.Off >= s.area.Start) {
-		s.excuseAll()
+		s.tolerateAll()
 	}
 	s.guard.Done(x, errno)
 	s.planTick()
@@ -271,10 +271,10 @@ func (s *storedSums) Finish(id uint64, result checksum.Result) {
 	r := s.request(id)
 	s.requests = slices.DeleteFunc(s.requests, func(other *guardedIO) bool { return other == r })
 	if r.io == nil && r.Kind == checksum.Forget {
-		s.judge(r, result, nil)
+		s.evaluate(r, result, nil)
 		return
 	} else if r.io == nil {
-		s.learnt(r, result)
+		s.backfilled(r, result)
 		return
 	}
 	o := outcome{errno: result.Errno}
@@ -287,15 +287,15 @@ func (s *storedSums) Finish(id uint64, result checksum.Result) {
 			o.stored = binary.BigEndian.AppendUint32(nil, uint32(sum))
 		}
 		o.errno = 0
-	case checksum.Examine, checksum.Learn:
-		if o.check = look.Fits; result.Lacks {
-			o.check = look.Lacks
+	case checksum.Examine, checksum.Backfill:
+		if o.check = compare.Fits; result.Lacks {
+			o.check = compare.Lacks
 		}
 		fallthrough
 	case checksum.Read, checksum.Vouch:
 		o.data, o.opinion = valuesOf(r.Mem), result.Opinion
 	}
-	s.judge(r, result, o.data)
+	s.evaluate(r, result, o.data)
 	s.v.inflight--
 	s.v.tell(r.io, o)
 }
@@ -310,7 +310,7 @@ func (s *storedSums) FlushFailed() {
 // cacheLost follows a failed flush of the core. s may be nil.
 func (s *storedSums) cacheLost() {
 	if s != nil && s.v.sums == s {
-		s.excuseAll()
+		s.tolerateAll()
 		s.guard.CacheLost()
 	}
 }
@@ -321,7 +321,7 @@ func (s *storedSums) cacheLostAfter(delay int64) {
 		s.cacheLost()
 		return
 	}
-	s.excuseAll()
+	s.tolerateAll()
 	s.v.n.w.after(delay, s.cacheLost)
 }
 

@@ -3,14 +3,14 @@ package sim
 import "testing"
 
 // The checks of checksums would pass a run in which nothing has a checksum, or no read meets corruption.
-func TestLivesWithChecksumsMeetRot(t *testing.T) {
+func TestRunsWithChecksumsMeetCorruption(t *testing.T) {
 	total := Coverage{}
 	for seed, lived := uint64(1), 0; lived < 5; seed++ {
 		if ClusterSize(seed) > 3 {
 			continue
 		}
 		lived++
-		l := LiveCluster(Options{Seed: seed, Checksums: true})
+		l := RunCluster(Options{Seed: seed, Checksums: true})
 		if l.Fail != nil {
 			t.Fatalf("%s\nagain: go run ./scripts/sim -cluster -checksums -seed %d", l.Fail.What, seed)
 		}

@@ -2,7 +2,7 @@ package sim
 
 import (
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -71,7 +71,7 @@ func (v *Volume) Busy() (n int) {
 
 // complete answers a request.
 func (n *Node) complete(c *replication.Completion) {
-	if c.Tag == look.Tag {
+	if c.Tag == compare.Tag {
 		n.replacing.written(c.Errno)
 		return
 	}
@@ -93,7 +93,7 @@ func (n *Node) complete(c *replication.Completion) {
 		v.flushedHere(o)
 	}
 	if o.op == replication.OpWrite && o.Errno == 0 {
-		v.endDoubts(o)
+		v.endSuspicions(o)
 	}
 	if n.w.answering != nil {
 		n.w.answering(v, o, t.mem)

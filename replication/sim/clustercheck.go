@@ -40,7 +40,7 @@ import (
 //     for old data. They recognise each by its cause (knownfault.go), and print how often they met it.
 
 // answer checks a request that succeeded, before the oracle sees it.
-func (s *saga) answer(v *Volume, op *operation, data []uint64) {
+func (s *clusterRun) answer(v *Volume, op *operation, data []uint64) {
 	if op.Errno == 0 && op.op == replication.OpFlush {
 		if op.ousted = s.ousted[v]; op.ousted == 0 {
 			s.flushedIn[v.num] = v.shown()
@@ -77,9 +77,9 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 			s.ousted[theirs] = op.begin
 		}
 	}
-	before := s.descent.truth[v.num]
-	s.descent.answered(v, op)
-	if s.descent.truth[v.num] != before {
+	before := s.ancestry.truth[v.num]
+	s.ancestry.answered(v, op)
+	if s.ancestry.truth[v.num] != before {
 		s.voted[v.num] = s.votersOf(v)
 	}
 }
@@ -87,7 +87,7 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 // mayOvertake reports whether the Primary n may go on in place of the Primary o. Normally the Primary that was promoted
 // later goes on. Under quorum without a record, the earlier Primary may get quorum back if the later Primary has not
 // answered a write yet.
-func (s *saga) mayOvertake(n, o *Node) bool {
+func (s *clusterRun) mayOvertake(n, o *Node) bool {
 	return s.rose[o] <= s.rose[n] || s.guarded && !s.promised
 }
 
@@ -95,7 +95,7 @@ func (s *saga) mayOvertake(n, o *Node) bool {
 // must be on every disk that both its own node and the Primary take for UpToDate. Without this check, a missing write
 // would show only if a later resync happened to run in the wrong direction, which is rare. A write without FUA may be
 // missing on a disk that has dropped its cache, as long as the error has not reached that disk's daemon.
-func (s *saga) checkGoodDisksHave(v *Volume, op *operation) {
+func (s *clusterRun) checkGoodDisksHave(v *Volume, op *operation) {
 	if s.Conf.Net.Protocol != replication.ProtocolC {
 		return
 	}
@@ -119,7 +119,7 @@ func (v *Volume) countsOn(o *Node) bool {
 }
 
 // countStaleRead counts a read of old data on a Primary that others have replaced.
-func (s *saga) countStaleRead(op *operation, data []uint64) {
+func (s *clusterRun) countStaleRead(op *operation, data []uint64) {
 	for i := 0; op.unsure && i < op.n512; i++ {
 		if !s.oracle.mayRead(op, op.sector+unit.Sector(i), data[i]) {
 			s.Cover[faultStaleRead.String()]++
@@ -129,14 +129,14 @@ func (s *saga) countStaleRead(op *operation, data []uint64) {
 }
 
 // transition records and checks a change of state that the core of node n reports.
-func (s *saga) transition(n *Node, t *replication.Transition) {
+func (s *clusterRun) transition(n *Node, t *replication.Transition) {
 	s.aim.note(n)
-	n.releaseKeeper(t)
+	n.endLostCacheDuty(t)
 	s.noteApart(n)
 	s.noteUnequalSizes(t)
-	s.judgeGivenUp(n, t)
-	s.judgeRedundancy(n, t)
-	s.judgeDifferencesAfter(n, t)
+	s.checkGivenUp(n, t)
+	s.checkRedundancy(n, t)
+	s.checkDifferencesAfter(n, t)
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && s.resuming[n]:
 		s.noteReturn(n)
@@ -146,7 +146,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 			delete(s.ousted, v)
 		}
 		s.noteWhetherRecorded(n)
-		s.judgePromotionWithoutRecord(n)
+		s.checkPromotionWithoutRecord(n)
 		s.notePartner(n)
 		s.onlyPrimary(n)
 		s.oustOthers(n)
@@ -172,7 +172,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	case t.Kind == replication.StSyncDone:
 		n.volume(uint16(t.Vol)).noteResyncEnd(t.Cause)
 	case t.Kind == replication.StCurrentUUID:
-		s.descent.begun(n.volume(uint16(t.Vol)))
+		s.ancestry.begun(n.volume(uint16(t.Vol)))
 		s.noteGenerationWithoutRecord(n.volume(uint16(t.Vol)))
 	}
 	if s.Conf.Net.Protocol != replication.ProtocolC && n.losesCopy(t) {
@@ -188,7 +188,7 @@ func (n *Node) losesCopy(t *replication.Transition) bool {
 }
 
 // oustOthers notes that the promotion of a node has replaced all other Primaries, if there is a record.
-func (s *saga) oustOthers(n *Node) {
+func (s *clusterRun) oustOthers(n *Node) {
 	for _, o := range s.inUse() {
 		// Of two promotions that overlap, either may have had its record first.
 		if !s.isPromised(n.vols[0]) || o == n || !o.Core.Primary() && !s.resuming[o] || s.roseAt[o] >= n.promotedAt || s.arePartners(n, o) {
@@ -205,7 +205,7 @@ func (s *saga) oustOthers(n *Node) {
 
 // recordEnded checks the end of a record. In a guarded run a record ends only by the operator's primary --force. The
 // oracle goes on demanding every answered write.
-func (s *saga) recordEnded(n *Node, t *replication.Transition) {
+func (s *clusterRun) recordEnded(n *Node, t *replication.Transition) {
 	s.promised, s.awaitsRecord = false, true
 	s.endDiskErrors() // failDisk relied on the record. Without a record, disks that fail together need an operator.
 	s.Cover[t.Why]++
@@ -220,13 +220,13 @@ func (s *saga) recordEnded(n *Node, t *replication.Transition) {
 
 // forgetUnprovenOusters is called when a record ends, because the cluster may have forgotten a promotion together with
 // the votes. From now on a Primary counts as replaced only if a write that began after its replacement was answered.
-func (s *saga) forgetUnprovenOusters() {
-	maps.DeleteFunc(s.ousted, func(v *Volume, since uint64) bool { return s.descent.at[v.num] <= since })
+func (s *clusterRun) forgetUnprovenOusters() {
+	maps.DeleteFunc(s.ousted, func(v *Volume, since uint64) bool { return s.ancestry.at[v.num] <= since })
 }
 
 // onlyPrimary checks that the newly promoted node n shares no connected peer with another Primary. The two Primaries of
 // a migration are exempt.
-func (s *saga) onlyPrimary(n *Node) {
+func (s *clusterRun) onlyPrimary(n *Node) {
 	joined := func(a, b *Node) bool {
 		return a != b && a.Core != nil && b.Core != nil && !s.linkOf(a, b).dead() && a.replicates(b) && b.replicates(a)
 	}

@@ -36,14 +36,14 @@ import (
 //   - No run loses a vote while disks fail.
 //   - Faults in the middle of a resize are left to aimed runs and the sweep.
 
-// saga is a random run of a cluster of 2 to 7 nodes.
-type saga struct {
+// clusterRun is a random run of a cluster of 2 to 7 nodes.
+type clusterRun struct {
 	*Cluster
 	dice      *Rand
 	errorDice *Rand // errorDice chooses how disks fail. If it is nil, disks only run out of space.
 	mix       mix
 	aim       *aim // aim is nil unless the run is aimed.
-	descent   descent
+	ancestry  ancestry
 	agreement agreement
 
 	// guarded is true in the runs that rely on quorum majority and protocol C, where operators promote any node at any
@@ -67,29 +67,29 @@ type saga struct {
 	// firstVolumePromised says that volume 0 keeps its record, although another volume has none.
 	firstVolumePromised bool
 
-	// sizesExcusedUntil is the time until which a connection may end because the sizes differed.
-	sizesExcusedUntil int64
+	// sizesToleratedUntil is the time until which a connection may end because the sizes differed.
+	sizesToleratedUntil int64
 
 	preset uint64 // The day-0 generation that new disks are given, or 0 for none.
 
 	comparesDisks bool // Invariants DirtyBits and CompleteGeneration are checked during the run. Stories that damage a disk leave this off.
 	hasRaces      bool // The run consists of races in place of chapters.
 	isSick        bool // The run consists of sick chapters.
-	hasRot        bool // Disks decay, and are scrubbed.
+	hasCorruption bool // Disks decay, and are scrubbed.
 	isRepairing   bool
 	hasStalls     bool  // Single streams of connections are held up.
 	stalledUntil  int64 // The last of those stalls ends at this time.
 }
 
 const (
-	sagaChapters = 4
-	maxDeclined  = 1000 // More declined resync offers than this mean that a bitmap is sent over and over.
+	clusterChapters = 4
+	maxDeclined     = 1000 // More declined resync offers than this mean that a bitmap is sent over and over.
 )
 
-// LiveCluster simulates one random run of a cluster. It ignores the options that are for pairs: Chapters, Looks, Mute,
+// RunCluster simulates one random run of a cluster. It ignores the options that are for pairs: Chapters, Looks, Mute,
 // Level, Cautious and KeepsCaches.
-func LiveCluster(o Options) (l Life) {
-	s := newSaga(o)
+func RunCluster(o Options) (l Result) {
+	s := newClusterRun(o)
 	if !o.Dense {
 		s.thinOut(o.Seed, &s.Conf)
 		s.allowFalseAlarms(o.Seed)
@@ -108,20 +108,20 @@ func LiveCluster(o Options) (l Life) {
 	if o.Checksums {
 		s.keepSums(o.Seed)
 	}
-	if s.hasRot = o.Rot || o.Checksums; s.hasRot || o.Sick {
-		s.mendsBadSectors = true
+	if s.hasCorruption = o.Corruption || o.Checksums; s.hasCorruption || o.Sick {
+		s.repairsBadSectors = true
 		defer s.endJobs()
 	}
 	s.losses = lossesOf(o)
 	s.Log, s.quiet = o.Log, o.Log == nil
 	s.watchBounds()
-	l.Fail = s.attempt(s.live)
+	l.Fail = s.attempt(s.run)
 	l.Cover, l.Time, l.IOs, l.Digest = s.Cover, s.now, s.requests, uint64(s.digest)
 	return l
 }
 
 // awaitRecord waits until a guarded cluster has made its first record.
-func (s *saga) awaitRecord() {
+func (s *clusterRun) awaitRecord() {
 	if !s.guarded || s.keepsNoVotes || s.areKernels() {
 		return
 	}
@@ -133,11 +133,13 @@ func (s *saga) awaitRecord() {
 }
 
 // isPromised reports whether a volume is checked by the promise of a record.
-func (s *saga) isPromised(v *Volume) bool { return s.promised || s.firstVolumePromised && v.num == 0 }
+func (s *clusterRun) isPromised(v *Volume) bool {
+	return s.promised || s.firstVolumePromised && v.num == 0
+}
 
 // attempt runs a story and returns its failure, or nil. A known fault or a situation that is out of scope ends the
 // story without a failure, and is counted in the coverage.
-func (s *saga) attempt(story func()) (fail *Failure) {
+func (s *clusterRun) attempt(story func()) (fail *Failure) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
@@ -157,7 +159,7 @@ func (s *saga) attempt(story func()) (fail *Failure) {
 	return nil
 }
 
-func (s *saga) live() {
+func (s *clusterRun) run() {
 	s.tracef("%d nodes, clients %b, guarded %v, protocol %d, %+v, day 0 %v, fencing %d, two %v", len(s.Nodes), s.clients, s.guarded, s.Conf.Net.Protocol, s.Conf.Res,
 		s.preset != 0, s.Conf.Net.Fencing, s.Conf.Net.TwoPrimaries)
 	if s.preset != 0 {
@@ -165,11 +167,11 @@ func (s *saga) live() {
 	} else {
 		s.begin(s.dice.Chance(0.5))
 	}
-	s.descent.begin(s.Nodes[0])
+	s.ancestry.begin(s.Nodes[0])
 	s.awaitRecord()
-	part, parts := s.chapter, sagaChapters
+	part, parts := s.chapter, clusterChapters
 	if s.hasRaces {
-		part, parts = s.race, racesPerLife
+		part, parts = s.race, racesPerRun
 	} else if s.isSick {
 		part = s.sickChapter
 	}
@@ -182,15 +184,15 @@ func (s *saga) live() {
 }
 
 // chapter tries one piece of planned work, causes many troubles, and then repairs the cluster.
-func (s *saga) chapter() {
+func (s *clusterRun) chapter() {
 	[]func(*Node){s.replaceDisk, s.grow, s.migrate}[s.dice.Intn(3)](s.anyNode())
 	for range 10 + s.dice.Intn(30) {
-		s.look()
+		s.observe()
 	}
 	s.healBesidePromoters()
 	s.repair()
 	s.resumePromise()
-	if s.hasRot {
+	if s.hasCorruption {
 		s.scrubWholeCluster()
 	}
 	if all := s.inUse(); s.sumDice != nil && len(all) == 1 {
@@ -199,19 +201,19 @@ func (s *saga) chapter() {
 }
 
 // inhabit creates the saga's cluster and installs the hooks that check it. The cores run with nothing configured.
-func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
+func (s *clusterRun) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Cluster = NewCluster(seed, n, conf)
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
 	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16][]*Node{}
 	s.roseAt = map[*Node]int64{}
 	s.partners, s.flushedIn = map[*Node]*partnership{}, map[uint16]uint64{}
-	s.moved, s.answering, s.voting = s.transition, s.answer, s.judgeVote
+	s.moved, s.answering, s.voting = s.transition, s.answer, s.checkVote
 	for _, node := range s.Nodes {
 		node.Fence = func() int32 { return s.outdate(node) }
 	}
 }
 
-// ClusterSize returns how many nodes the cluster has that LiveCluster makes from a seed.
+// ClusterSize returns how many nodes the cluster has that RunCluster makes from a seed.
 func ClusterSize(seed uint64) int {
 	_, n := drawSize(seed)
 	return n
@@ -224,10 +226,10 @@ func drawSize(seed uint64) (dice *Rand, nodes int) {
 	return dice, sizes[dice.Intn(len(sizes))]
 }
 
-func newSaga(o Options) *saga {
+func newClusterRun(o Options) *clusterRun {
 	seed := o.Seed
 	dice, n := drawSize(seed)
-	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far || o.Races || o.Sick, hasRaces: o.Races, isSick: o.Sick, hasStalls: o.Stalls, comparesDisks: true}
+	s := &clusterRun{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far || o.Races || o.Sick, hasRaces: o.Races, isSick: o.Sick, hasStalls: o.Stalls, comparesDisks: true}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
 	if n == 3 && dice.Chance(0.1) || o.Wide {
@@ -294,7 +296,7 @@ func newSaga(o Options) *saga {
 
 // equip draws the options for planned work, such as replacing a disk, growing a volume or migrating. Two nodes follow
 // the rules of a cluster only with quorum or with disks of day 0, so without quorum they always get such disks.
-func (s *saga) equip(conf *PairConfig, nodes int) {
+func (s *clusterRun) equip(conf *PairConfig, nodes int) {
 	if s.dice.Chance(0.3) || nodes == 2 && conf.Res.Quorum.Nodes == 0 {
 		s.preset, conf.Slots = firstDay, uint32(nodes-s.dice.Intn(2))
 	}
@@ -310,25 +312,25 @@ func (s *saga) equip(conf *PairConfig, nodes int) {
 	}
 }
 
-// look is one step of a chapter. Applications submit requests, the disks are checked, and one trouble or promotion
+// observe is one step of a chapter. Applications submit requests, the disks are checked, and one trouble or promotion
 // happens, followed by a pause.
-func (s *saga) look() {
+func (s *clusterRun) observe() {
 	for range s.dice.Intn(4) {
 		s.applications()
 		s.Run(s.dice.Between(0, 1e6))
 	}
-	s.judgeAllDifferences()
-	s.judgeCurrentDisks()
+	s.checkAllDifferences()
+	s.checkCurrentDisks()
 	s.stallSomeStream()
-	if s.hasRot {
+	if s.hasCorruption {
 		s.decay()
 	}
-	s.rotSummedBlocks()
+	s.corruptChecksummedBlocks()
 	target := s.awaitChange()
 	if len(s.inUse()) == 0 && s.dice.Chance(0.5) {
 		s.promote(cmp.Or(target, s.anyNode()))
 	} else {
-		t := cmp.Or(s.aim.errand(), &troubles[s.mix.troubles[s.dice.Intn(len(s.mix.troubles))]])
+		t := cmp.Or(s.aim.oneOffJob(), &troubles[s.mix.troubles[s.dice.Intn(len(s.mix.troubles))]])
 		n := s.anyNode()
 		if all := s.inUse(); len(all) > 0 && s.dice.Chance(0.25) {
 			n = all[0]
@@ -350,14 +352,14 @@ func (s *saga) look() {
 }
 
 // cause has a trouble happen to a node.
-func (s *saga) cause(t *trouble, n *Node) {
+func (s *clusterRun) cause(t *trouble, n *Node) {
 	s.tracef("trouble: %s, n%d", t.name, n.ID)
 	s.Cover["fault "+t.name]++
 	t.do(s, n)
 }
 
 // runPromoters has some of the nodes that are connected to no Primary try to be promoted.
-func (s *saga) runPromoters() {
+func (s *clusterRun) runPromoters() {
 	for _, n := range s.Nodes {
 		if s.eager && n.Core != nil && s.dice.Chance(0.3) && !n.seesPrimary() {
 			s.promote(n)
@@ -365,10 +367,10 @@ func (s *saga) runPromoters() {
 	}
 }
 
-func (s *saga) anyNode() *Node { return s.Nodes[s.dice.Intn(len(s.Nodes))] }
+func (s *clusterRun) anyNode() *Node { return s.Nodes[s.dice.Intn(len(s.Nodes))] }
 
 // inUse returns the running nodes that are Primary, are being promoted, or whose applications wait for a new engine.
-func (s *saga) inUse() (all []*Node) {
+func (s *clusterRun) inUse() (all []*Node) {
 	for _, n := range s.Nodes {
 		if n.Core != nil && (n.Core.Primary() || n.rising() || s.resuming[n]) {
 			all = append(all, n)
@@ -377,7 +379,7 @@ func (s *saga) inUse() (all []*Node) {
 	return all
 }
 
-func (s *saga) applications() {
+func (s *clusterRun) applications() {
 	for _, n := range s.inUse() {
 		for range s.dice.Intn(4) {
 			if v := n.vols[s.dice.Intn(len(n.vols))]; n.open() && !s.isUnwanted(n) {

@@ -132,7 +132,7 @@ func TestAheadInterrupted(t *testing.T) {
 				p.Run(p.rng.Between(0, 2e9))
 				p.revive()
 			}
-			p.mend()
+			p.endFaults()
 			p.Wait(60*Second, "requests are answered", p.Quiet)
 			p.Run(Second)
 			p.CheckSettled()
@@ -152,7 +152,7 @@ func TestCongestionDisconnects(t *testing.T) {
 		p.Wait(10*Second, "StandAlone", func() bool { return p.A.Core.Status().Conns[0].State == state.StandAlone })
 		stop()
 		p.Wait(60*Second, "requests are answered", p.Quiet)
-		p.mend()
+		p.endFaults()
 		p.Run(Second)
 		p.CheckSettled()
 	})

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/internal/badblocks"
-	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -21,51 +21,51 @@ import (
 
 // In runs with Options.Checksums every read of a disk with checksums meets the corruption: see checksumcheck.go.
 
-// rotMark is in the highest bits of each corrupt value.
-const rotMark = 0xb0b0 << 48
+// corruptionMark is in the highest bits of each corrupt value.
+const corruptionMark = 0xb0b0 << 48
 
-func isRotten(value uint64) bool { return value>>48 == rotMark>>48 }
+func isCorrupt(value uint64) bool { return value>>48 == corruptionMark>>48 }
 
-// rot has a sector read as a value of its own, until it is written.
-func (d *Disk) rot(s unit.Sector) {
-	if d.rotten == nil {
-		d.rotten = map[unit.Sector]uint64{}
+// corruptSector has a sector read as a value of its own, until it is written.
+func (d *Disk) corruptSector(s unit.Sector) {
+	if d.corrupt == nil {
+		d.corrupt = map[unit.Sector]uint64{}
 	}
-	d.rotten[s] = rotMark | d.w.rng.Uint64()>>16
+	d.corrupt[s] = corruptionMark | d.w.rng.Uint64()>>16
 }
 
-// showRot changes the data of a read if it is for a comparison.
-func (v *Volume) showRot(io *replication.DiskIO, data []uint64) {
-	if len(v.disk.rotten) > 0 && v.n.Core.ReadsForLook(io.ID) {
-		v.disk.addRot(io.Sector, data)
+// showCorruption changes the data of a read if it is for a comparison.
+func (v *Volume) showCorruption(io *replication.DiskIO, data []uint64) {
+	if len(v.disk.corrupt) > 0 && v.n.Core.ReadsForComparison(io.ID) {
+		v.disk.addCorruption(io.Sector, data)
 	}
 }
 
-// addRot changes data that were read from a sector on.
-func (d *Disk) addRot(from unit.Sector, data []uint64) {
-	for s, value := range d.rotten {
+// addCorruption changes data that were read from a sector on.
+func (d *Disk) addCorruption(from unit.Sector, data []uint64) {
+	for s, value := range d.corrupt {
 		if s >= from && s < from+unit.Sector(len(data)) {
 			data[s-from] = value
 		}
 	}
 }
 
-// wouldSpreadRot reports whether a repair is about to copy corruption because no other copy can be read. It cannot know better.
-func (w *World) wouldSpreadRot(copies []look.Copy, winner []uint64) bool {
-	isExcused := slices.ContainsFunc(winner, isRotten) && !mend.Block{Copies: copies}.Differs()
-	if isExcused {
+// wouldSpreadCorruption reports whether a repair is about to copy corruption because no other copy can be read. It cannot know better.
+func (w *World) wouldSpreadCorruption(copies []compare.Copy, winner []uint64) bool {
+	isTolerated := slices.ContainsFunc(winner, isCorrupt) && !repair.Block{Copies: copies}.Differs()
+	if isTolerated {
 		w.Cover["the only readable copy is corrupt"]++
 	}
-	return isExcused
+	return isTolerated
 }
 
 // decay corrupts some sectors of the disks or lets them fail, and scrubs around them from some node.
-func (s *saga) decay() {
+func (s *clusterRun) decay() {
 	vol, at := s.dice.Intn(len(s.Nodes[0].vols)), unit.Sector(s.dice.Intn(int(s.Conf.Sectors)))
 	for range s.dice.Intn(3) {
 		d, near := s.anyNode().vols[vol].disk, min(at+unit.Sector(s.dice.Intn(16)), s.Conf.Sectors-1)
 		if s.dice.Chance(0.7) {
-			d.rot(near)
+			d.corruptSector(near)
 		} else if s.promised { // Elsewhere the operators rely on each UpToDate disk being whole.
 			d.unreadable = append(d.unreadable, sectorRange{near, near + 1})
 		}
@@ -76,11 +76,11 @@ func (s *saga) decay() {
 	}
 	const around = 256
 	from := at / around * around
-	n.vols[vol].scrub(mend.Range{Offset: from.Bytes(), Bytes: uint32(min(around, s.Conf.Sectors-from).Bytes())}, s.repairing(vol))
+	n.vols[vol].scrub(repair.Range{Offset: from.Bytes(), Bytes: uint32(min(around, s.Conf.Sectors-from).Bytes())}, s.repairing(vol))
 	if n.Core != nil && n.open() && !s.isUnwanted(n) && s.upper == nil && s.dice.Chance(0.5) {
-		life := n.life
+		incarnation := n.incarnation
 		s.after(s.dice.Between(0, 1e6<<s.dice.Intn(6)), func() { // This write meets the repair.
-			if n.life == life && n.open() && !s.isUnwanted(n) && s.upper == nil && !s.isRepairing {
+			if n.incarnation == incarnation && n.open() && !s.isUnwanted(n) && s.upper == nil && !s.isRepairing {
 				n.vols[vol].Submit(replication.OpWrite, at, 1, false, nil)
 			}
 		})
@@ -89,12 +89,12 @@ func (s *saga) decay() {
 }
 
 // repairing returns the policy of an operator who lets the majority win, and otherwise knows which copy is right.
-func (w *World) repairing(vol int) func(mend.Block) mend.Policy {
-	return func(b mend.Block) mend.Policy {
-		p := mend.Policy{Repair: true, Save: func(mend.Change) error { return nil }}
+func (w *World) repairing(vol int) func(repair.Block) repair.Policy {
+	return func(b repair.Block) repair.Policy {
+		p := repair.Policy{Repair: true, Save: func(repair.Change) error { return nil }}
 		for _, c := range b.Copies {
 			d := w.Nodes[c.Node].vols[vol].disk
-			hasTrueData := look.Sum(sumOfLook(d.now.data[unit.SectorsOf(b.Offset):][:b.Bytes/unit.SectorSize])) == c.Sum
+			hasTrueData := compare.Digest(digestOfComparison(d.now.data[unit.SectorsOf(b.Offset):][:b.Bytes/unit.SectorSize])) == c.Digest
 			if b.Outvoted() == nil && hasTrueData {
 				p.Keep = &c.Node
 			}
@@ -105,11 +105,11 @@ func (w *World) repairing(vol int) func(mend.Block) mend.Policy {
 
 // scrubWholeCluster damages each disk of a whole cluster. One scrub under load has to find exactly that damage, and to repair
 // it without the loss of a disk.
-func (s *saga) scrubWholeCluster() {
+func (s *clusterRun) scrubWholeCluster() {
 	var disks []*Volume
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
-			clear(v.disk.rotten)
+			clear(v.disk.corrupt)
 		}
 		if !s.client(n) {
 			disks = append(disks, n.vols[0])
@@ -134,7 +134,7 @@ func (s *saga) scrubWholeCluster() {
 	const blocks = 128
 	damaged := map[uint64]bool{}
 	for i, v := range disks {
-		for block, was := range v.disk.ledger.refusals { // Earlier corruption may have left its block tainted.
+		for block, was := range v.disk.expectedChecksums.refusals { // Earlier corruption may have left its block tainted.
 			if was != neverRefused {
 				damaged[unit.Bit(block).Sector().Bytes()] = true
 			}
@@ -143,13 +143,13 @@ func (s *saga) scrubWholeCluster() {
 			block := unit.Bit(s.dice.Intn(blocks/16)*16 + 2*i + k)
 			at := block.Sector() + unit.Sector(s.dice.Intn(unit.SectorsPerBit))
 			if damaged[block.Sector().Bytes()] = true; k == 0 {
-				v.disk.rot(at)
+				v.disk.corruptSector(at)
 			} else {
 				v.disk.unreadable = append(v.disk.unreadable, sectorRange{at, at + 1})
 			}
 		}
 	}
-	j := s.inUse()[0].vols[0].withCopies(func(ctx context.Context, copies mend.Volume) {
+	j := s.inUse()[0].vols[0].withCopies(func(ctx context.Context, copies repair.Volume) {
 		for s.scrubOnce(ctx, copies, blocks, damaged) {
 		}
 	})
@@ -159,8 +159,8 @@ func (s *saga) scrubWholeCluster() {
 		}
 	}
 	for _, v := range disks {
-		if len(v.disk.rotten) > 0 || len(v.disk.unreadable) > 0 || v.Disk() != state.UpToDate {
-			s.failf("after a scrub the disk of node %d is %v, with corruption %x and bad sectors %v\n%s", v.n.ID, v.Disk(), v.disk.rotten, v.disk.unreadable, s.Dump())
+		if len(v.disk.corrupt) > 0 || len(v.disk.unreadable) > 0 || v.Disk() != state.UpToDate {
+			s.failf("after a scrub the disk of node %d is %v, with corruption %x and bad sectors %v\n%s", v.n.ID, v.Disk(), v.disk.corrupt, v.disk.unreadable, s.Dump())
 		}
 	}
 	s.Cover["a whole cluster is scrubbed"]++
@@ -170,20 +170,20 @@ func (s *saga) scrubWholeCluster() {
 // isWornOut reports whether earlier troubles have failed so many reads that a few more may cost the disk.
 func (v *Volume) isWornOut() bool {
 	d, _ := v.status()
-	return d.BadPlaces > badblocks.Budget/2
+	return d.BadRanges > badblocks.Budget/2
 }
 
 // scrubOnce repairs the first blocks of volume 0, and reports whether some have to be compared again.
-func (s *saga) scrubOnce(ctx context.Context, copies mend.Volume, blocks uint32, damaged map[uint64]bool) (again bool) {
-	report, err := copies.Compare(ctx, mend.Range{Bytes: blocks * unit.BlockSize})
+func (s *clusterRun) scrubOnce(ctx context.Context, copies repair.Volume, blocks uint32, damaged map[uint64]bool) (again bool) {
+	report, err := copies.Compare(ctx, repair.Range{Bytes: blocks * unit.BlockSize})
 	for _, b := range report.Blocks {
 		if !damaged[b.Offset] {
 			s.failf("a scrub finds a false difference at offset %d: %+v\n%s", b.Offset, b.Copies, s.Dump())
 		}
 		if err == nil {
-			var outcome mend.Outcome
-			outcome, err = copies.Mend(ctx, b, s.repairing(0)(b))
-			again = again || outcome != mend.Mended
+			var outcome repair.Outcome
+			outcome, err = copies.Repair(ctx, b, s.repairing(0)(b))
+			again = again || outcome != repair.Repaired
 		}
 	}
 	return (again || err != nil) && !errors.Is(err, errJobEnded)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/badblocks"
 	"github.com/urbd/urbd/replication/state"
@@ -14,13 +14,13 @@ import (
 
 // In these tests disks have bad sectors, or corruption, and the copies repair each other.
 
-func mending(s *stage) { s.prepare = func() { s.mendsBadSectors = true } }
+func withBadSectorRepair(s *stage) { s.prepare = func() { s.repairsBadSectors = true } }
 
-func blockRange(block, blocks int) mend.Range {
-	return mend.Range{Offset: uint64(block) * unit.BlockSize, Bytes: uint32(blocks) * unit.BlockSize}
+func blockRange(block, blocks int) repair.Range {
+	return repair.Range{Offset: uint64(block) * unit.BlockSize, Bytes: uint32(blocks) * unit.BlockSize}
 }
 
-var repairs = mend.Policy{Repair: true, Save: func(mend.Change) error { return nil }}
+var repairs = repair.Policy{Repair: true, Save: func(repair.Change) error { return nil }}
 
 // spoil gives a block a bad sector.
 func (s *stage) spoil(n, block int) {
@@ -29,13 +29,13 @@ func (s *stage) spoil(n, block int) {
 }
 
 // compares returns what a node finds in a range.
-func (s *stage) compares(n int, r mend.Range) (report mend.Report, err error) {
-	j := s.vol(n).withCopies(func(ctx context.Context, v mend.Volume) { report, err = v.Compare(ctx, r) })
+func (s *stage) compares(n int, r repair.Range) (report repair.Report, err error) {
+	j := s.vol(n).withCopies(func(ctx context.Context, v repair.Volume) { report, err = v.Compare(ctx, r) })
 	s.await("the end of a comparison", func() bool { return j.isDone })
 	return report, err
 }
 
-func TestBadSectorsOfThreeDisksAreMendedByOneRead(t *testing.T) {
+func TestBadSectorsOfThreeDisksAreRepairedByOneRead(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.primary(nA)
 		s.write(nA, 0, 8)
@@ -48,10 +48,10 @@ func TestBadSectorsOfThreeDisksAreMendedByOneRead(t *testing.T) {
 			s.expect(len(s.vol(n).disk.unreadable) == 0, "node %d still has its bad sector", n)
 		}
 		s.never("-> Failed")
-	}, majority, mending)
+	}, majority, withBadSectorRepair)
 }
 
-func TestReadAcrossBadSectorsOfAllDisksWaitsForTheirMend(t *testing.T) {
+func TestReadAcrossBadSectorsOfAllDisksWaitsForTheirRepair(t *testing.T) {
 	for _, primary := range []int{nA, nC} {
 		play(t, 3, func(s *stage) {
 			s.primary(primary)
@@ -65,21 +65,21 @@ func TestReadAcrossBadSectorsOfAllDisksWaitsForTheirMend(t *testing.T) {
 			s.expect(took < 4*Second, "the read of a lost block took %d ms", took/1e6)
 			s.write(primary, 6, 1)
 			s.never("-> Failed")
-		}, majority, clients(nC), mending)
+		}, majority, clients(nC), withBadSectorRepair)
 	}
 }
 
-func TestBadSectorDetachesBesideAPeerWithoutLooks(t *testing.T) {
+func TestBadSectorDetachesBesideAPeerWithoutComparisons(t *testing.T) {
 	play(t, 3, func(s *stage) {
-		s.mendsBadSectors = true
+		s.repairsBadSectors = true
 		s.primary(nA)
 		s.write(nA, 0, 8)
 		s.spoil(nA, 5)
 		s.ends(s.submit(nA, replication.OpRead, 5), 0)
 		s.are(state.Diskless, nA)
 		_, err := s.compares(nA, blockRange(0, 8))
-		s.expect(errors.Is(err, mend.ErrUnsupported), "the comparison ends with %v", err)
-		s.vol(nA).disk.mend()
+		s.expect(errors.Is(err, repair.ErrUnsupported), "the comparison ends with %v", err)
+		s.vol(nA).disk.endFaults()
 	}, majority, likeKernel(nC))
 }
 
@@ -98,8 +98,8 @@ func TestLastGoodDiskOutlastsItsBudget(t *testing.T) {
 				s.ends(s.submit(nA, replication.OpRead, block), errno)
 			}
 			s.are(want, nA)
-			s.vol(nA).disk.mend()
-		}, majority, clients(nC), mending)
+			s.vol(nA).disk.endFaults()
+		}, majority, clients(nC), withBadSectorRepair)
 	}
 }
 
@@ -112,22 +112,22 @@ func TestResyncWaitsAtALostBlockWithoutReadingItAllTheTime(t *testing.T) {
 		s.Run(100 * Second)
 		s.expect(s.peer(nB, nA).OutOfSync == unit.SectorsPerBit && s.vol(nB).Disk() == state.Inconsistent, "more than the lost block is left")
 		s.expect(s.Cover["error of bad sectors, read"] < 60, "the bad sector was read %d times", s.Cover["error of bad sectors, read"])
-		j := s.vol(nA).scrub(blockRange(20, 1), func(mend.Block) mend.Policy { return mend.Policy{} })
+		j := s.vol(nA).scrub(blockRange(20, 1), func(repair.Block) repair.Policy { return repair.Policy{} })
 		s.await("a repair", func() bool { return j.isDone })
 		s.expect(s.vol(nB).Disk() == state.Inconsistent, "the block was given up without an order")
 		s.write(nA, 20, 1)
 		s.are(state.UpToDate, nA, nB)
-	}, majority, clients(nC), mending)
+	}, majority, clients(nC), withBadSectorRepair)
 }
 
 // A disk takes its time over a bad sector, and a write to the range does not wait for that.
-func TestLookGivesWayToAWrite(t *testing.T) {
+func TestComparisonGivesWayToAWrite(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.write(nA, 0, 8)
 		s.vol(nB).disk.delay = func(op replication.Op) int64 { return map[replication.Op]int64{replication.OpRead: 3 * Second}[op] }
 		var err error
-		j := s.vol(nA).withCopies(func(ctx context.Context, v mend.Volume) { _, err = v.Compare(ctx, blockRange(0, 16)) })
+		j := s.vol(nA).withCopies(func(ctx context.Context, v repair.Volume) { _, err = v.Compare(ctx, blockRange(0, 16)) })
 		s.Run(Second / 10)
 		write := s.submit(nA, replication.OpWrite, 3)
 		s.Run(Second / 4)
@@ -135,9 +135,9 @@ func TestLookGivesWayToAWrite(t *testing.T) {
 		s.Run(Second / 5)
 		s.expect(write.Done && write.Errno == 0, "the write has not succeeded within 450 ms")
 		s.Run(4 * Second)
-		s.expect(j.isDone && errors.Is(err, mend.ErrInterrupted), "the look ended with %v", err)
+		s.expect(j.isDone && errors.Is(err, repair.ErrInterrupted), "the look ended with %v", err)
 		s.vol(nB).disk.delay = nil
-	}, majority, mending)
+	}, majority, withBadSectorRepair)
 }
 
 // The Primary's disk has been corrupted for good, and it loses its power while it writes to the same extent.
@@ -158,9 +158,9 @@ func TestCrashDoesNotSpreadWhatAScrubHasFound(t *testing.T) {
 		s.are(state.UpToDate, nA, nB, nC)
 		s.expect(s.vol(nB).disk.now.data[5*unit.SectorsPerBit] == good && s.vol(nC).disk.now.data[5*unit.SectorsPerBit] == good, "the corruption has spread")
 		s.primary(nA)
-		j := s.vol(nA).scrub(blockRange(0, 64), func(mend.Block) mend.Policy { return repairs })
+		j := s.vol(nA).scrub(blockRange(0, 64), func(repair.Block) repair.Policy { return repairs })
 		s.await("a repair", func() bool { return j.isDone })
-	}, majority, mending)
+	}, majority, withBadSectorRepair)
 }
 
 // An administrator who does not trust a disk any more has all of it overwritten.
@@ -181,15 +181,15 @@ func TestInvalidateOverwritesWhatAScrubHasFound(t *testing.T) {
 				s.expect(err == nil && len(report.Blocks) == 1, "%+v, %v", report, err)
 				s.Run(Second)
 				s.do(cmd.on, cmd.command)
-			}, majority, mending)
+			}, majority, withBadSectorRepair)
 		}
 	}
 }
 
-func TestOnlyTheOnlyPrimaryMends(t *testing.T) {
+func TestOnlyTheOnlyPrimaryRepairs(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.use(nA, 0, 8)
-		s.vol(nC).disk.rot(40)
+		s.vol(nC).disk.corruptSector(40)
 		report, _ := s.compares(nB, blockRange(0, 8))
 		s.expect(len(report.Blocks) == 1, "%+v", report)
 		for _, primary := range []int{-1, nA, nB} {
@@ -200,9 +200,9 @@ func TestOnlyTheOnlyPrimaryMends(t *testing.T) {
 				s.primary(primary)
 			}
 			var err error
-			j := s.vol(nB).withCopies(func(ctx context.Context, v mend.Volume) { _, err = v.Mend(ctx, report.Blocks[0], repairs) })
+			j := s.vol(nB).withCopies(func(ctx context.Context, v repair.Volume) { _, err = v.Repair(ctx, report.Blocks[0], repairs) })
 			s.await("a repair", func() bool { return j.isDone })
-			s.expect(errors.Is(err, mend.ErrNotPrimary) == (primary != nB) && (len(s.vol(nC).disk.rotten) == 0) == (primary == nB), "Primary %d: %v", primary, err)
+			s.expect(errors.Is(err, repair.ErrNotPrimary) == (primary != nB) && (len(s.vol(nC).disk.corrupt) == 0) == (primary == nB), "Primary %d: %v", primary, err)
 		}
-	}, majority, mending)
+	}, majority, withBadSectorRepair)
 }

@@ -104,7 +104,7 @@ func CrashImages(seed uint64, want int, log func(string)) (report CrashReport, f
 		}
 	}()
 	c.begin()
-	c.probe = c.look
+	c.probe = c.observe
 	for range 3 {
 		c.trouble()
 		c.repair()
@@ -150,8 +150,8 @@ func newCrashStory(seed uint64) *Story {
 	return s
 }
 
-// look is called after each event. At random, it checks what a power cut at this moment could leave.
-func (c *crash) look() {
+// observe is called after each event. At random, it checks what a power cut at this moment could leave.
+func (c *crash) observe() {
 	if c.report.Images >= c.want {
 		panic(enough{})
 	}

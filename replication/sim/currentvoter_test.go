@@ -93,7 +93,7 @@ func TestClientWaitsForThePeersOfItsServer(t *testing.T) {
 }
 
 // A client is away for more generations than the meta data remember. It does not outdate the disks.
-func TestInformantThatWasAwayForLong(t *testing.T) {
+func TestCurrentVoterThatWasAwayForLong(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.use(nA, 0, 1)
 		s.cut(nD, nA, nB, nC)
@@ -108,7 +108,7 @@ func TestInformantThatWasAwayForLong(t *testing.T) {
 }
 
 // primary --force overrules the current voters.
-func TestForceOverrulesAnInformant(t *testing.T) {
+func TestForceOverrulesACurrentVoter(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.cut(nA, nB)
@@ -176,7 +176,7 @@ func TestAckOfADiskThatIsLeftBehind(t *testing.T) {
 
 // A Primary begins a generation and is cut off. Another node writes with a detached node as its current voter.
 // That current voter must not give the first Primary quorum again.
-func TestInformantKnowsASibling(t *testing.T) {
+func TestCurrentVoterKnowsASibling(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.do(nC, detaching)
@@ -201,7 +201,7 @@ func TestInformantKnowsASibling(t *testing.T) {
 
 // An administrator discards the newest data of a cluster without quorum, while a client that remembers them
 // is away. When the client is back, the disks decide, and do not stay Outdated by its word.
-func TestInformantOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
+func TestCurrentVoterOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.cut(nB, nA, nC)
 		s.forNothing(func() { s.use(nA, 0, 1) })
@@ -217,15 +217,15 @@ func TestInformantOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
 }
 
 // In this run a restarted node without a consistent disk meets a suspended Primary that was replaced, and there is no record.
-func TestRestartedInformantInALife(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 93222699, Skewed: true}); l.Fail != nil {
+func TestRestartedCurrentVoterInARun(t *testing.T) {
+	if l := RunCluster(Options{Seed: 93222699, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
 
 // A node that has voted for a new Primary is restarted without that Primary's data. It gives the replaced Primary no
 // quorum, also without a record, and also if the power fails at the very moment at which the first write is answered.
-func TestRestartedInformantGivesAReplacedPrimaryNoQuorum(t *testing.T) {
+func TestRestartedCurrentVoterGivesAReplacedPrimaryNoQuorum(t *testing.T) {
 	for _, successor := range []int{nB, nC} {
 		for _, loseData := range []command{{Kind: replication.CmdInvalidate}, detaching} {
 			play(t, 3, func(s *stage) {
@@ -251,7 +251,7 @@ func TestRestartedInformantGivesAReplacedPrimaryNoQuorum(t *testing.T) {
 
 // A replaced Primary has begun a generation of its own, and meets an Inconsistent disk of the other branch. That disk takes
 // the data of any source, but nobody has discarded its generation.
-func TestInconsistentInformantKnowsASibling(t *testing.T) {
+func TestInconsistentCurrentVoterKnowsASibling(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.do(nC, detaching)
@@ -280,7 +280,7 @@ func TestInconsistentInformantKnowsASibling(t *testing.T) {
 }
 
 // A node that cannot store a generation holds up only those writes whose quorum needs it.
-func TestWritesWaitOnlyForAQuorumOfStoredInformants(t *testing.T) {
+func TestWritesWaitOnlyForAQuorumOfStoredCurrentVoters(t *testing.T) {
 	for _, sick := range []int{nA, nB} {
 		play(t, 5, func(s *stage) {
 			s.vol(sick).vote.broken = true

@@ -10,8 +10,8 @@ import (
 
 // In this run the nodes keep no record. A node without its disk votes for a generation in which writes are answered.
 // It then gets a sibling of that generation by a resync, and is promoted. It must heed what it remembers itself.
-func TestInformantIsPromotedAtADeadEnd(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 92038009}); l.Fail != nil {
+func TestCurrentVoterIsPromotedAtADeadEnd(t *testing.T) {
+	if l := RunCluster(Options{Seed: 92038009}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
@@ -110,7 +110,7 @@ func (s *stage) givesUpTheDeadEnd(deadEnd, good int) {
 	s.kill(nB)
 	s.discardsFor(deadEnd, good)
 	s.Nodes[nB].provision(0)
-	s.mend()
+	s.endFaults()
 }
 
 // discardsFor repairs a split brain that has been reported. The loser gives up its data for those of the winner.
@@ -128,14 +128,14 @@ func TestClientUsesTheDeadEndThatWasChosen(t *testing.T) {
 		s.start(nC)
 		s.Run(30 * Second)
 		s.discardsFor(nC, nA)
-		s.mend()
+		s.endFaults()
 		s.use(nD, 2, 1)
 	}, besideAClientWithoutRecords...)
 }
 
 // The restarted client has forgotten the other branch, and calls the dead end settled. The current voter B does not accept
 // that, so it has nothing to relay. It must not ask its peers for their status reports over and over.
-func TestInformantRelaysNoDeadEnd(t *testing.T) {
+func TestCurrentVoterRelaysNoDeadEnd(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.forksBesideAClient(nA, nC)
 		s.kill(nD)
@@ -152,8 +152,8 @@ func TestInformantRelaysNoDeadEnd(t *testing.T) {
 	}, besideAClientWithoutRecords...)
 }
 
-func TestLifeWithAClientBetweenForkedDisks(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 75272233, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+func TestRunWithAClientBetweenForkedDisks(t *testing.T) {
+	if l := RunCluster(Options{Seed: 75272233, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

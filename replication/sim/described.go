@@ -5,8 +5,8 @@ import (
 	mathbits "math/bits"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/record"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -71,8 +71,8 @@ func (p *described) String() string {
 	case wire.PUUIDs110:
 		u := p.UUIDs110
 		return s + fmt.Sprintf(" cur %016X bm %016X hist %016X %016X dirty %d flags %x nodes %x", u.Current, u.Bitmap[:mathbits.Len64(u.BitmapMask)], u.History[0], u.History[1], u.DirtyBits, u.Flags, u.NodeMask)
-	case wire.PStanding:
-		st, _ := standing.Decode(p.Bytes)
+	case wire.PPeerReport:
+		st, _ := peerreport.Decode(p.Bytes)
 		return s + " " + st.String()
 	case wire.PVote:
 		report, _, _ := record.DecodeReport(p.Bytes)

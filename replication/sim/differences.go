@@ -14,28 +14,28 @@ import (
 // write. A breach seldom shows at the end of a run, because a repeated write or the resync of an activity log covers it
 // up.
 
-// judgeDifferencesAfter checks a volume when its node has dropped bits, or its disk has become UpToDate.
-func (s *saga) judgeDifferencesAfter(n *Node, t *replication.Transition) {
+// checkDifferencesAfter checks a volume when its node has dropped bits, or its disk has become UpToDate.
+func (s *clusterRun) checkDifferencesAfter(n *Node, t *replication.Transition) {
 	if t.Kind == replication.StSyncDone || t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
-		s.judgeDifferences(n.volume(uint16(t.Vol)), s.Nodes)
-		s.judgeCache(n.volume(uint16(t.Vol)))
+		s.checkDifferences(n.volume(uint16(t.Vol)), s.Nodes)
+		s.checkCache(n.volume(uint16(t.Vol)))
 	}
 }
 
-// judgeAllDifferences checks all volumes of all nodes.
-func (s *saga) judgeAllDifferences() {
+// checkAllDifferences checks all volumes of all nodes.
+func (s *clusterRun) checkAllDifferences() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
-			s.judgeDifferences(v, s.Nodes[n.ID+1:])
+			s.checkDifferences(v, s.Nodes[n.ID+1:])
 		}
 	}
 }
 
-// judgeDifferences compares a disk with the attached disks of some nodes.
-func (s *saga) judgeDifferences(v *Volume, others []*Node) {
+// checkDifferences compares a disk with the attached disks of some nodes.
+func (s *clusterRun) checkDifferences(v *Volume, others []*Node) {
 	for _, o := range others {
 		if w := o.volume(v.num); s.comparesDisks && o != v.n && v.isRunning() && w.isRunning() {
-			s.judgeTwoDisks(v, w)
+			s.checkTwoDisks(v, w)
 		}
 	}
 }
@@ -54,10 +54,10 @@ func (v *Volume) hasUnreportedCacheLoss() bool {
 	return v.n.w.now < at || slices.ContainsFunc(v.n.late, func(ev replication.Event) bool { return ev.Errno != 0 && ev.Now == at })
 }
 
-// judgeTwoDisks fails the run if two disks differ in a sector that neither core knows may differ. It checks only
+// checkTwoDisks fails the run if two disks differ in a sector that neither core knows may differ. It checks only
 // consistent disks of the same generation. Between other disks, a resync source may offer more blocks than it has
 // marked.
-func (s *saga) judgeTwoDisks(v, w *Volume) {
+func (s *clusterRun) checkTwoDisks(v, w *Volume) {
 	a, b := v.disk.now.data, w.disk.now.data
 	for i := nextDifference(a, b, 0); i >= 0; i = nextDifference(a, b, i+1) {
 		at := unit.Sector(i)
@@ -84,12 +84,12 @@ func nextDifference(a, b []uint64, i int) int {
 	return -1
 }
 
-// judgeCurrentDisks checks invariant CompleteGeneration under a record: a consistent disk that is current has every
+// checkCurrentDisks checks invariant CompleteGeneration under a record: a consistent disk that is current has every
 // answered write. Any such disk could be promoted.
-func (s *saga) judgeCurrentDisks() {
+func (s *clusterRun) checkCurrentDisks() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
-			s.judgeCache(v)
+			s.checkCache(v)
 			if s.comparesDisks && s.promised && v.isRunning() && s.differsFromAnother(v) && v.Disk() >= state.Outdated && s.isCurrent(v) {
 				s.oracle.check(s.World, v.num, v.disk.now.data, fmt.Sprint("the current disk of node ", n.ID))
 			}
@@ -99,13 +99,13 @@ func (s *saga) judgeCurrentDisks() {
 
 // isCurrent reports whether a disk's generation equals or descends from both the generation of the last answered write
 // and the generation of the last answered flush.
-func (s *saga) isCurrent(v *Volume) bool {
+func (s *clusterRun) isCurrent(v *Volume) bool {
 	flushed := s.flushedIn[v.num]
-	return s.descent.good(v) && (flushed == 0 || s.descent.stems(v.gen(), flushed))
+	return s.ancestry.good(v) && (flushed == 0 || s.ancestry.descendsFrom(v.gen(), flushed))
 }
 
-// judgeCache checks that a current disk would keep every flushed write if it lost its power now.
-func (s *saga) judgeCache(v *Volume) {
+// checkCache checks that a current disk would keep every flushed write if it lost its power now.
+func (s *clusterRun) checkCache(v *Volume) {
 	if !s.comparesDisks || !s.promised || !v.isRunning() || len(v.disk.cache) == 0 || v.Disk() < state.Outdated || !s.isCurrent(v) {
 		return
 	}
@@ -125,10 +125,10 @@ func (s *saga) judgeCache(v *Volume) {
 	}
 }
 
-// differsFromAnother reports whether the data of v differ from those of another disk. To save time, judgeCurrentDisks
+// differsFromAnother reports whether the data of v differ from those of another disk. To save time, checkCurrentDisks
 // skips a disk that equals all others. A write that all disks lack is still found at the end of the run, unless it has
 // been overwritten by then.
-func (s *saga) differsFromAnother(v *Volume) bool {
+func (s *clusterRun) differsFromAnother(v *Volume) bool {
 	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
 		w := o.volume(v.num)
 		return o != v.n && w != nil && !s.client(o) && nextDifference(v.disk.now.data, w.disk.now.data, 0) >= 0

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // digest is a checksum of the effects that the cores asked for, in order. Two runs with the same digest count as the
@@ -53,11 +53,11 @@ func bufWord(b replication.BufRef) uint64 {
 	return uint64(b.Kind)<<48 | uint64(b.Vol)<<32 | uint64(b.Index)
 }
 
-func (d *digest) seen(r *look.Result) {
+func (d *digest) seen(r *compare.Result) {
 	d.add(uint64(r.Outcome), uint64(r.Disks), uint64(r.Block), uint64(r.Buf), flags(r.IsOnlyPrimary, r.HasOtherPrimary))
 	for _, c := range r.Copies {
 		d.add(uint64(c.Node), flags(c.IsUnreadable, c.IsHole)|uint64(c.Check)<<8)
-		d.bytes(c.Sum[:])
+		d.bytes(c.Digest[:])
 	}
 }
 
@@ -76,9 +76,9 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 		begin(2)
 		d.add(uint64(io.Vol), uint64(io.Op), uint64(io.Sector), uint64(io.Bytes), bufWord(io.Buf),
 			flags(io.FUA, io.MayUnmap, io.Zero, io.MapOnly, io.Clear, io.ID != 0)|uint64(io.Reading)<<8)
-		d.name(io.Sum)
-		if io.Guessed != 0 {
-			d.add(io.Guessed)
+		d.name(io.DigestAlg)
+		if io.CrashDirty != 0 {
+			d.add(io.CrashDirty)
 		}
 	}
 	for i := range fx.Send {
@@ -98,8 +98,8 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 	for _, r := range fx.Reply {
 		begin(6)
 		d.add(r.ID, uint64(r.Code))
-		if r.Seen != nil {
-			d.seen(r.Seen)
+		if r.Comparison != nil {
+			d.seen(r.Comparison)
 		}
 	}
 	for _, id := range fx.Free {
@@ -119,9 +119,9 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 		begin(10)
 		d.add(uint64(r.Vol), uint64(r.Size), flags(r.TooSmall))
 	}
-	for _, k := range fx.Knock {
+	for _, k := range fx.AccessQuery {
 		begin(11)
-		d.add(uint64(k.Vol), uint64(k.Peer), flags(k.Write, k.Promotion, k.Parting))
+		d.add(uint64(k.Vol), uint64(k.Peer), flags(k.Write, k.Promotion, k.Disconnect))
 	}
 	for _, v := range fx.Votes {
 		begin(12)
@@ -130,6 +130,6 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 	}
 	for _, c := range fx.Caches {
 		begin(13)
-		d.add(uint64(c.Vol), flags(c.Kept))
+		d.add(uint64(c.Vol), flags(c.Trusted))
 	}
 }

@@ -68,9 +68,9 @@ func TestDigestCoversEveryEffect(t *testing.T) {
 func playPinned(t *testing.T, want digest, n int, story func(*stage), setups ...setup) {
 	t.Helper()
 	var got digest
-	playUnmended(t, n, func(s *stage) {
+	playWithoutRecovery(t, n, func(s *stage) {
 		story(s)
-		s.mend()
+		s.endFaults()
 		got.add(uint64(s.digest))
 	}, setups...)
 	if hasFixedSeeds := *clusterSeed == 0 && *clusterSeeds == 0; hasFixedSeeds && got != want {

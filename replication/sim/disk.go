@@ -11,14 +11,14 @@ import (
 // Disk is a simulated device that holds data, meta data or both. If Volatile is set, writes stay in a cache until a
 // flush. After a power cut each sector holds its stable value, or any value that was cached or in flight.
 type Disk struct {
-	w      *World
-	base   unit.Sector // The sector at which the meta data begin.
-	now    content     // The content that a read returns.
-	stable content     // The content that is safe from a power cut.
-	cache  []write     // The writes that are completed but not flushed, oldest first.
-	flying []*write    // The writes and flushes in flight, oldest first.
-	trust  trust
-	ledger ledger
+	w                 *World
+	base              unit.Sector // The sector at which the meta data begin.
+	now               content     // The content that a read returns.
+	stable            content     // The content that is safe from a power cut.
+	cache             []write     // The writes that are completed but not flushed, oldest first.
+	flying            []*write    // The writes and flushes in flight, oldest first.
+	trust             trust
+	expectedChecksums expectedChecksums
 
 	Volatile bool
 	Min, Max int64 // The shortest and the longest duration of an I/O, in ns.
@@ -30,7 +30,7 @@ type Disk struct {
 	reportsLossAt int64 // At this time the disk reports the error of the last flush that has dropped its cache.
 
 	unreadable, unwritable []sectorRange          // Bad sectors. Overwriting an unreadable range repairs it.
-	rotten                 map[unit.Sector]uint64 // What is read in the place of these sectors; see corruption.go.
+	corrupt                map[unit.Sector]uint64 // What is read in the place of these sectors; see corruption.go.
 	full                   bool                   // Writes of data fail for lack of space.
 	stuck                  int64                  // No new I/O completes before this time.
 
@@ -68,7 +68,7 @@ func (d *Disk) rewritten(from unit.Sector, n int) {
 		}
 	}
 	d.unreadable = keep
-	maps.DeleteFunc(d.rotten, func(s unit.Sector, _ uint64) bool { return s >= from && s < from+unit.Sector(n) })
+	maps.DeleteFunc(d.corrupt, func(s unit.Sector, _ uint64) bool { return s >= from && s < from+unit.Sector(n) })
 }
 
 // endErrors has all I/O succeed again.
@@ -77,8 +77,8 @@ func (d *Disk) endErrors() {
 	d.unreadable, d.unwritable, d.full = nil, nil, false
 }
 
-// mend ends all errors, and has a stuck disk answer again.
-func (d *Disk) mend() {
+// endFaults ends all errors, and has a stuck disk answer again.
+func (d *Disk) endFaults() {
 	d.endErrors()
 	d.stuck = 0
 }
@@ -88,7 +88,7 @@ func (d *Disk) wipe() {
 	d.flush(len(d.cache))
 	clear(d.now.data)
 	clear(d.stable.data)
-	d.setSeal(0)
+	d.setEpoch(0)
 }
 
 // ill tells whether some I/O may fail.
@@ -160,14 +160,14 @@ func (d *Disk) errno(op replication.Op, from unit.Sector, n int) int32 {
 
 // content is what a disk holds: one number for each sector of data, and the real bytes of the meta data.
 type content struct {
-	data []uint64
-	meta []byte
-	sums []byte // The area of the checksums, in runs that have them.
-	seal uint64 // The epoch under which that area counts, or 0.
+	data  []uint64
+	meta  []byte
+	sums  []byte // The area of the checksums, in runs that have them.
+	epoch uint64 // The epoch under which that area counts, or 0.
 }
 
 func (c content) clone() content {
-	return content{append([]uint64(nil), c.data...), append([]byte(nil), c.meta...), append([]byte(nil), c.sums...), c.seal}
+	return content{append([]uint64(nil), c.data...), append([]byte(nil), c.meta...), append([]byte(nil), c.sums...), c.epoch}
 }
 
 // write is a write of data, of meta data or of checksums, if data, meta or sums is set. Otherwise it is a flush.
@@ -279,7 +279,7 @@ func (d *Disk) dropCache() {
 // failFlush is called when a flush fails, also one that is part of a durable write.
 // The error is reported reportsAfter nanoseconds later.
 func (d *Disk) failFlush(reportsAfter int64) {
-	d.doubt()
+	d.suspect()
 	d.trust.hasFailed = true
 	if d.forgets != nil && d.Volatile {
 		d.w.Cover["a failed flush drops the cache"]++

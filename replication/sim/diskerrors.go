@@ -26,7 +26,7 @@ var diskErrors = []struct {
 
 // varyDiskErrors lets the disks of a run fail in all the ways of diskErrors. It also gives some runs "on-io-error
 // pass_on".
-func (s *saga) varyDiskErrors(seed uint64) {
+func (s *clusterRun) varyDiskErrors(seed uint64) {
 	s.errorDice = &Rand{seed ^ 0x9a55}
 	if s.errorDice.Chance(0.15) {
 		s.Conf.Disk.OnIOError = replication.EPPassOn
@@ -36,7 +36,7 @@ func (s *saga) varyDiskErrors(seed uint64) {
 // failDisk has a disk of a node fail while the applications work. Usually another node has the same data, and the
 // errors end when the requests have been answered. Under a record the disk may be the only good one, all disks of
 // the volume may fail at once as equal thin pools do, and the errors may last into the next troubles.
-func (s *saga) failDisk(n *Node) {
+func (s *clusterRun) failDisk(n *Node) {
 	dice := s.errorDice
 	needsNoTwin := dice != nil && s.promised && s.lostVote.node == nil && !s.passesOn()
 	hasCopy := (s.spare(n) || s.guarded && s.hasTwin(n)) && !slices.ContainsFunc(s.Nodes, (*Node).isGivingUpACopy)
@@ -76,7 +76,7 @@ func (n *Node) isGivingUpACopy() bool {
 }
 
 // endDiskErrors has all disks work again.
-func (s *saga) endDiskErrors() {
+func (s *clusterRun) endDiskErrors() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
 			for _, d := range v.disks() {
@@ -87,10 +87,10 @@ func (s *saga) endDiskErrors() {
 }
 
 // passesOn reports whether a disk that fails stays in use, and becomes Inconsistent.
-func (s *saga) passesOn() bool { return s.Conf.Disk.OnIOError == replication.EPPassOn }
+func (s *clusterRun) passesOn() bool { return s.Conf.Disk.OnIOError == replication.EPPassOn }
 
 // anyDiskFails reports whether some I/O of some node may fail.
-func (s *saga) anyDiskFails() bool {
+func (s *clusterRun) anyDiskFails() bool {
 	fails := func(v *Volume) bool { return slices.ContainsFunc(v.disks(), (*Disk).ill) }
 	return slices.ContainsFunc(s.Nodes, func(n *Node) bool { return slices.ContainsFunc(n.vols, fails) })
 }
@@ -104,10 +104,10 @@ func (v *Volume) noteResyncEnd(cause state.Cause) {
 
 // detachAfterFailedResync detaches each disk that an error has kept from becoming good: one under pass_on, or one of a
 // source whose peers do not ask again for a bad sector. Its resync is repeated when it is attached again.
-func (s *saga) detachAfterFailedResync() {
+func (s *clusterRun) detachAfterFailedResync() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
-			if (s.passesOn() || !s.mendsBadSectors) && v.resyncFailed && n.Core != nil && v.Disk() == state.Inconsistent {
+			if (s.passesOn() || !s.repairsBadSectors) && v.resyncFailed && n.Core != nil && v.Disk() == state.Inconsistent {
 				s.Cover["detached after a failed resync"]++
 				v.resyncFailed = false
 				s.Try(n, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num), Force: true})
@@ -118,7 +118,7 @@ func (s *saga) detachAfterFailedResync() {
 
 // verifyAfterReadErrors repeats each verify that may have taken an unreadable block for a difference, because such
 // marks stay until an operator acts. If the blocks do differ, the new verify marks them again, and the run fails.
-func (s *saga) verifyAfterReadErrors() {
+func (s *clusterRun) verifyAfterReadErrors() {
 	for _, n := range s.Nodes {
 		if n.Core == nil {
 			continue
@@ -137,7 +137,7 @@ func (s *saga) verifyAfterReadErrors() {
 
 // hasTwin reports whether n has a twin: another node that has all the data of n and gets the same writes. A paused node
 // may give up any connection when it resumes, so there is no twin while any node is paused.
-func (s *saga) hasTwin(n *Node) bool {
+func (s *clusterRun) hasTwin(n *Node) bool {
 	twin := func(o *Node) bool {
 		return o != n && o.Core != nil && s.reachesAll(o) && s.whole(o) && !slices.ContainsFunc(o.vols, (*Volume).bad)
 	}
@@ -146,7 +146,7 @@ func (s *saga) hasTwin(n *Node) bool {
 }
 
 // reachesAll reports whether a node is connected to all nodes that run.
-func (s *saga) reachesAll(n *Node) bool {
+func (s *clusterRun) reachesAll(n *Node) bool {
 	return n.paused <= s.now && !slices.ContainsFunc(s.Nodes, func(o *Node) bool {
 		return o != n && o.Core != nil && (s.linkOf(n, o).dead() || !n.replicates(o) || !o.replicates(n))
 	})

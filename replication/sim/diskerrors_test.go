@@ -32,7 +32,7 @@ func TestAllDisksFillUpAtOnce(t *testing.T) {
 				for n := range s.Nodes {
 					s.vol(n).disk.endErrors()
 				}
-				s.mend()
+				s.endFaults()
 				s.write(c.primary, 2, 1)
 			}, majority, c.layout)
 		})
@@ -247,8 +247,8 @@ func TestForceRepairsTheLastDiskUnderPassOn(t *testing.T) {
 	}
 }
 
-func TestLifeWithADiskErrorDuringADisconnect(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 93677005, Skewed: true}); l.Fail != nil {
+func TestRunWithADiskErrorDuringADisconnect(t *testing.T) {
+	if l := RunCluster(Options{Seed: 93677005, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

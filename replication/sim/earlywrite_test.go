@@ -40,9 +40,9 @@ func TestResyncUndoesAWriteThatOnlyItsTargetGot(t *testing.T) {
 }
 
 // In these runs a failed write stayed on the target of a resync, and the disks were UpToDate with different data.
-func TestLivesWithAFailedWriteOnATarget(t *testing.T) {
+func TestRunsWithAFailedWriteOnATarget(t *testing.T) {
 	for _, seed := range []uint64{88846600, 88847804} {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d: %s", seed, l.Fail.What)
 		}
 	}

@@ -24,7 +24,7 @@ func volatileCaches(s *stage) { s.Conf.Volatile, s.Conf.Res.OnNoData = true, rep
 
 // The only disk loses an answered write with a flush, or with a durable write of its meta data. The last flush
 // before the disk is given up then succeeds. No flush of an application may succeed after the next attach.
-func TestLaterFlushDoesNotMendAFailedOne(t *testing.T) {
+func TestLaterFlushDoesNotRepairAFailedOne(t *testing.T) {
 	for name, cause := range map[string]func(*stage){
 		"flush":        func(s *stage) { s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil) },
 		"activity log": func(s *stage) { s.submit(nA, replication.OpWrite, unit.BitsPerExtent) },
@@ -128,7 +128,7 @@ func TestFailedFlushIsNotPassedOn(t *testing.T) {
 				flush := s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil)
 				s.ends(flush, 0)
 				s.are(state.Diskless, failed)
-				s.mend()
+				s.endFaults()
 				s.are(state.UpToDate, nA, nB, nC)
 			}, majority, passingOn, volatileCaches)
 		})
@@ -145,7 +145,7 @@ func TestSecondaryLosesItsCacheWithItsMetaData(t *testing.T) {
 		s.vol(nB).Detach(false)
 		s.are(state.Diskless, nB)
 		s.ends(s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil), 0)
-		s.mend()
+		s.endFaults()
 	}, volatileCaches)
 }
 
@@ -236,7 +236,7 @@ func TestFlushFailsWhileTheDaemonIsPaused(t *testing.T) {
 					flush := s.losesCacheInPause(failed, pause)
 					s.are(state.Diskless, failed)
 					s.ends(flush, 0)
-					s.mend()
+					s.endFaults()
 				}, suspending, volatileCaches)
 			})
 		}
@@ -250,14 +250,14 @@ func TestSecondaryDiesBeforeItHearsOfAFailedFlush(t *testing.T) {
 		flush := s.losesCacheInPause(nB, Second)
 		s.Nodes[nB].Kill(false)
 		s.ends(flush, 0)
-		s.mend()
+		s.endFaults()
 	}, suspending, volatileCaches)
 }
 
 // In the second run the daemon answers a write that its disk has lost, just before it gets the error of the flush.
-func TestLifeWithAFailedFlushInAPause(t *testing.T) {
+func TestRunWithAFailedFlushInAPause(t *testing.T) {
 	for _, seed := range []uint64{93676613, 95305595} {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d: %s", seed, l.Fail.What)
 		}
 	}
@@ -265,8 +265,8 @@ func TestLifeWithAFailedFlushInAPause(t *testing.T) {
 
 // A failed write of meta data drops the cache, and the disk reports it late. Meanwhile a write without FUA is answered,
 // and the flush of its epoch must not succeed.
-func TestLifeWithAFailedFlushThatIsReportedLate(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 98900327, Races: true}); l.Fail != nil {
+func TestRunWithAFailedFlushThatIsReportedLate(t *testing.T) {
+	if l := RunCluster(Options{Seed: 98900327, Races: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

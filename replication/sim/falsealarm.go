@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -20,8 +20,8 @@ func (w *World) allowFalseAlarms(seed uint64) {
 // raiseFalseAlarm gives some ranges of blocks another digest on each node.
 func (n *Node) raiseFalseAlarm(io *replication.DiskIO, ev *replication.Event) {
 	const rangeInBlocks = 32
-	if n.w.raisesFalseAlarms && len(ev.Sum) > 0 && io.Sum != look.Algorithm && io.Sum != look.Opinion && unit.BitOf(io.Sector)/rangeInBlocks%4 == 0 {
-		ev.Sum[0] ^= n.ID + 1
+	if n.w.raisesFalseAlarms && len(ev.Digest) > 0 && io.DigestAlg != compare.Algorithm && io.DigestAlg != compare.Opinion && unit.BitOf(io.Sector)/rangeInBlocks%4 == 0 {
+		ev.Digest[0] ^= n.ID + 1
 		n.w.findsEqualBlocks = true
 	}
 }

@@ -46,9 +46,9 @@ func TestFarSiteTakesOverByForce(t *testing.T) {
 }
 
 //urbd:long
-func TestFarSiteLives(t *testing.T) {
+func TestFarSiteRuns(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true, Far: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Skewed: true, Far: true}); l.Fail != nil {
 			t.Errorf("go run ./scripts/sim -cluster -skewed -far -seed %d: %v", seed, l.Fail)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// rotten is the first of the two blocks that these scenarios change behind a node's back. They lie in an extent that
+// corrupt is the first of the two blocks that these scenarios change behind a node's back. They lie in an extent that
 // the Primary has in its activity log.
-const rotten = 40
+const corrupt = 40
 
 // verifiedLayout is a kind of resource in which a verify finds something.
 type verifiedLayout struct {
@@ -58,10 +58,10 @@ func playFinding(t *testing.T, story func(*finding)) {
 			play(t, l.nodes, func(s *stage) {
 				damaged = nA + nB - damaged
 				s.primary(nA)
-				s.write(nA, rotten-2, 6)
+				s.write(nA, corrupt-2, 6)
 				s.Run(Second) // Under protocol A the writes are still in the cache of B, whose flush would undo the damage.
-				s.vol(damaged).plant(rotten*unit.SectorsPerBit + 7)
-				s.vol(damaged).plant((rotten+1)*unit.SectorsPerBit + 7)
+				s.vol(damaged).plant(corrupt*unit.SectorsPerBit + 7)
+				s.vol(damaged).plant((corrupt+1)*unit.SectorsPerBit + 7)
 				s.verify(nA, nB, 2)
 				f := &finding{stage: s, disks: l.disks}
 				for n := range l.disks {
@@ -74,7 +74,7 @@ func playFinding(t *testing.T, story func(*finding)) {
 }
 
 func (f *finding) version(n int) []uint64 {
-	return slices.Clone(f.vol(n).disk.now.data[rotten*unit.SectorsPerBit:][:2*unit.SectorsPerBit])
+	return slices.Clone(f.vol(n).disk.now.data[corrupt*unit.SectorsPerBit:][:2*unit.SectorsPerBit])
 }
 
 // settles waits until all nodes are connected, and no resync owes anything.
@@ -109,7 +109,7 @@ func (f *finding) stands() {
 func (f *finding) overwrite() {
 	writer := max(slices.IndexFunc(f.Nodes, func(n *Node) bool { return n.Core.Primary() }), 0)
 	f.primary(writer)
-	f.write(writer, rotten, 2)
+	f.write(writer, corrupt, 2)
 	f.settles()
 	f.shows(0)
 }
@@ -138,14 +138,14 @@ func TestFindingOutlasts(t *testing.T) {
 	reconnect := func(on, peer int) func(*finding) {
 		return func(f *finding) {
 			f.do(on, command{Kind: replication.CmdDisconnect, Peer: uint8(peer), Stays: true})
-			f.write(nA, rotten+2, 1)
+			f.write(nA, corrupt+2, 1)
 			f.do(on, command{Kind: replication.CmdConnect, Peer: uint8(peer)})
 		}
 	}
 	faults := map[string]func(*finding){
 		"a broken link": func(f *finding) {
 			f.cut(nA, nB)
-			f.write(nA, rotten+2, 1)
+			f.write(nA, corrupt+2, 1)
 			f.heal(nA, nB)
 		},
 		"a broken link between Secondaries": func(f *finding) {
@@ -162,18 +162,18 @@ func TestFindingOutlasts(t *testing.T) {
 		"a disconnect on the Secondary": reconnect(nB, nA),
 		"a detach": func(f *finding) {
 			f.do(nB, command{Kind: replication.CmdDetach})
-			f.write(nA, rotten-1, 1)
+			f.write(nA, corrupt-1, 1)
 			f.attachAll()
 		},
 		"a rolling reboot": func(f *finding) {
 			for n := len(f.Nodes) - 1; n > nA; n-- {
 				f.stop(n)
-				f.write(nA, rotten-1, 1)
+				f.write(nA, corrupt-1, 1)
 				f.start(n)
 				f.stands()
 			}
 			f.stop(nA)
-			f.use(nB, rotten+2, 1)
+			f.use(nB, corrupt+2, 1)
 			f.start(nA)
 		},
 		"a new engine": func(f *finding) {
@@ -185,7 +185,7 @@ func TestFindingOutlasts(t *testing.T) {
 				f.crash(i%f.disks, i < f.disks)
 				next := (i + 1) % f.disks
 				f.primary(next)
-				f.write(next, rotten-1, 1)
+				f.write(next, corrupt-1, 1)
 				f.start(i % f.disks)
 				f.stands()
 			}
@@ -212,7 +212,7 @@ func TestFindingOutlasts(t *testing.T) {
 func TestWriteWhileThePeerIsAwayEndsAFinding(t *testing.T) {
 	playFinding(t, func(f *finding) {
 		f.crash(nB, true)
-		f.write(nA, rotten, 1)
+		f.write(nA, corrupt, 1)
 		f.start(nB)
 		f.settles()
 		f.shows(1)
@@ -226,7 +226,7 @@ func TestWriteWhileThePeerIsAwayEndsAFinding(t *testing.T) {
 func TestWriteToAPartOfAFoundBlock(t *testing.T) {
 	playFinding(t, func(f *finding) {
 		writeSectors := func(first unit.Sector, n int) {
-			f.ends(f.vol(nA).Submit(replication.OpWrite, rotten*unit.SectorsPerBit+first, n, true, nil), 0)
+			f.ends(f.vol(nA).Submit(replication.OpWrite, corrupt*unit.SectorsPerBit+first, n, true, nil), 0)
 		}
 		writeSectors(0, 3)
 		f.settles()
@@ -249,7 +249,7 @@ func TestWriteToAPartOfAFoundBlock(t *testing.T) {
 func TestCrashDuringAWriteToAFoundBlock(t *testing.T) {
 	playFinding(t, func(f *finding) {
 		f.eachLink(f.Nodes[nA], (*link).Cut)
-		f.vol(nA).Submit(replication.OpWrite, rotten*unit.SectorsPerBit, 2*unit.SectorsPerBit, true, nil)
+		f.vol(nA).Submit(replication.OpWrite, corrupt*unit.SectorsPerBit, 2*unit.SectorsPerBit, true, nil)
 		f.probe = func() {
 			if f.Nodes[nA].Core != nil && !slices.Equal(f.version(nA), f.versions[nA]) {
 				f.Nodes[nA].Kill(false)
@@ -308,7 +308,7 @@ func TestChoiceIsUsedOnce(t *testing.T) {
 	playFinding(t, func(f *finding) {
 		f.do(nA, command{Kind: replication.CmdInvalidatePeer, Peer: nB, KeepBitmap: true})
 		f.settles()
-		f.vol(nB).plant(rotten * unit.SectorsPerBit)
+		f.vol(nB).plant(corrupt * unit.SectorsPerBit)
 		f.verify(nA, nB, 1)
 		f.cut(nA, nB)
 		f.write(nA, 0, 1)
@@ -346,12 +346,12 @@ func TestMoreFindingsThanTheSuperblockHolds(t *testing.T) {
 func TestImageWithAnOlderFinding(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
-		s.write(nA, rotten, 1)
-		s.vol(nB).plant(rotten * unit.SectorsPerBit)
+		s.write(nA, corrupt, 1)
+		s.vol(nB).plant(corrupt * unit.SectorsPerBit)
 		s.verify(nA, nB, 1)
 		image := s.Nodes[nB].takeImages()
-		s.write(nA, rotten, 1)
-		s.vol(nB).plant(rotten * unit.SectorsPerBit)
+		s.write(nA, corrupt, 1)
+		s.vol(nB).plant(corrupt * unit.SectorsPerBit)
 		s.verify(nA, nB, 1)
 		s.kill(nB)
 		s.Nodes[nB].restore(image)
@@ -365,7 +365,7 @@ func TestFindingBesideAnAbsentDisk(t *testing.T) {
 		f := &finding{stage: s, disks: 3}
 		s.primary(nA)
 		f.stop(nC)
-		s.vol(nA).plant(rotten * unit.SectorsPerBit)
+		s.vol(nA).plant(corrupt * unit.SectorsPerBit)
 		s.verify(nA, nB, 1)
 		s.write(nA, 0, 1)
 		s.start(nC)

@@ -12,7 +12,7 @@ import (
 
 // needsForce reports whether some volume has lost a vote that its majority needs, or its last current disk, or its last
 // good disk among kernels.
-func (s *saga) needsForce() bool {
+func (s *clusterRun) needsForce() bool {
 	return slices.ContainsFunc(s.Nodes[0].vols, func(v *Volume) bool {
 		isUsable := func(n *Node) bool {
 			d, _ := n.vols[v.num].status()
@@ -25,11 +25,11 @@ func (s *saga) needsForce() bool {
 
 // promoteByForce forces a node that has every answered write, and whose disks no other consistent disk is ahead of. It
 // prefers a node that is Primary already, and demotes all others. It does nothing while there is no such node.
-func (s *saga) promoteByForce() {
+func (s *clusterRun) promoteByForce() {
 	isBehind := func(v *Volume) bool {
 		return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
 			theirs := o.vols[v.num]
-			isNewer := theirs.gen() != v.gen() && s.descent.stems(theirs.gen(), v.gen())
+			isNewer := theirs.gen() != v.gen() && s.ancestry.descendsFrom(theirs.gen(), v.gen())
 			return theirs.Disk() >= state.Outdated && (isNewer || theirs.Disk() == state.UpToDate && v.Disk() != state.UpToDate)
 		})
 	}

@@ -44,7 +44,7 @@ func (s *stage) addsPeers(n int) {
 			s.addPeer(s.Nodes[n], v)
 		}
 	}
-	s.mend()
+	s.endFaults()
 }
 
 func (s *stage) attachesAgain(n int) {
@@ -57,7 +57,7 @@ func (s *stage) attachesAgain(n int) {
 func (s *stage) restartsAtRest(n int) {
 	s.Run(30 * Second)
 	s.kill(n)
-	s.mend()
+	s.endFaults()
 }
 
 func TestWritesWithoutPeersOutlastARestart(t *testing.T) {

@@ -46,12 +46,12 @@ func (g *garbler) garble(packet []byte) {
 func TestGarbledPackets(t *testing.T) {
 	first := max(*clusterSeed, 1)
 	for seed := first; seed < first+cmp.Or(*clusterSeeds, 20); seed++ {
-		s := newSaga(Options{Seed: seed})
+		s := newClusterRun(Options{Seed: seed})
 		s.thinOut(seed, &s.Conf)
 		g := &garbler{dice: Rand{seed}, seen: map[wire.Code]int{}}
 		g.skip = g.dice.Intn(10000)
 		s.garble, s.quiet = g.garble, true
-		fail := s.attempt(s.live)
+		fail := s.attempt(s.run)
 		if fail != nil && panicsInTheCore(fail.What) {
 			t.Errorf("seed %d: %s", seed, fail.What)
 		}

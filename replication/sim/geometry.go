@@ -63,7 +63,7 @@ func (v *Volume) makeDisks(at MetaPlace, s md.Shape, l md.Layout, data unit.Sect
 		v.meta = v.disk
 	}
 	v.shape = s
-	v.place = mdfile.Place{Device: v.meta, Placement: s.Placement, Capacity: s.Capacity}
+	v.place = mdfile.Location{Device: v.meta, Placement: s.Placement, Capacity: s.Capacity}
 }
 
 // disks returns the devices of a volume.

@@ -11,7 +11,7 @@ import (
 // no current disk is left. No answered write is lost, but the nodes cannot know that, and wait for primary --force.
 
 // noteGivenUp remembers the generations of the disks that an operator is about to destroy.
-func (s *saga) noteGivenUp(n *Node) {
+func (s *clusterRun) noteGivenUp(n *Node) {
 	for _, v := range n.vols {
 		if gen := v.gen(); gen != 0 {
 			s.givenUp = append(s.givenUp, givenUp{v.num, gen})
@@ -28,12 +28,12 @@ type givenUp struct {
 // gaveUpLastCurrentDisk reports whether the operator has destroyed the last disk of a generation without losing an
 // answered write. No consistent disk of a running node may have that generation or a descendant, and the last write
 // must not have been answered in any of those generations.
-func (s *saga) gaveUpLastCurrentDisk(vol uint16) bool {
+func (s *clusterRun) gaveUpLastCurrentDisk(vol uint16) bool {
 	return slices.ContainsFunc(s.givenUp, func(g givenUp) bool {
 		hasIt := func(n *Node) bool {
 			v := n.vols[vol]
-			return n.Core != nil && v.Disk() > state.Inconsistent && s.descent.stems(v.gen(), g.gen)
+			return n.Core != nil && v.Disk() > state.Inconsistent && s.ancestry.descendsFrom(v.gen(), g.gen)
 		}
-		return g.vol == vol && !s.descent.stems(s.descent.truth[vol], g.gen) && !slices.ContainsFunc(s.Nodes, hasIt)
+		return g.vol == vol && !s.ancestry.descendsFrom(s.ancestry.truth[vol], g.gen) && !slices.ContainsFunc(s.Nodes, hasIt)
 	})
 }

@@ -31,7 +31,7 @@ func (s *stage) beginGenerationOnOneDisk() *operation {
 	s.until("n1 uuid", func() {})
 	s.Run(100e6)
 	s.Nodes[nC].Kill(true)
-	s.vol(nC).disk.mend()
+	s.vol(nC).disk.endFaults()
 	s.cut(nD, nB)
 	s.Run(30 * Second)
 	return write
@@ -91,8 +91,8 @@ func TestResumingPrimaryUsesAnOutdatedDiskOfTheNextGeneration(t *testing.T) {
 
 // The Primary's disk fails to store the next generation. The target of its resync has just inherited that generation,
 // and fails to store it too. Neither node may become a current voter of it.
-func TestLifeInWhichNoDiskStoresTheNextGeneration(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 99104377, Skewed: true}); l.Fail != nil {
+func TestRunInWhichNoDiskStoresTheNextGeneration(t *testing.T) {
+	if l := RunCluster(Options{Seed: 99104377, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // leaveRoomToGrow hides the end of each backing device, so that the devices can be enlarged later. It applies only to
 // runs with one small volume and without the option size.
-func (s *saga) leaveRoomToGrow() {
+func (s *clusterRun) leaveRoomToGrow() {
 	if s.Conf.Volumes != 1 || s.Conf.Disk.DiskSize != 0 || s.Conf.Sectors != 2048 {
 		return
 	}
@@ -40,7 +40,7 @@ func (v *Volume) capacity() *replication.Capacity {
 
 // growNow raises the option size or enlarges the backing device of n, and begins a resize there. Applications use the
 // new space as soon as their own node has it.
-func (s *saga) growNow(n *Node) {
+func (s *clusterRun) growNow(n *Node) {
 	v, to := n.vols[0], s.Conf.Disk.DiskSize+growth
 	switch {
 	case !s.promised && !s.spare(n):
@@ -56,14 +56,14 @@ func (s *saga) growNow(n *Node) {
 }
 
 // enlargeLikeOthers gives a new disk at least the room of every other one.
-func (s *saga) enlargeLikeOthers(n *Node) {
+func (s *clusterRun) enlargeLikeOthers(n *Node) {
 	for _, o := range s.Nodes {
 		n.vols[0].unmade = min(n.vols[0].unmade, o.vols[0].unmade)
 	}
 }
 
 // checkRoomEverywhere fails if a good disk grows beyond the backing device of a node whose disk all others have seen.
-func (s *saga) checkRoomEverywhere(n *Node) {
+func (s *clusterRun) checkRoomEverywhere(n *Node) {
 	d, _ := n.vols[0].status()
 	isTooSmall := func(o *Node) bool { return !s.client(o) && o.vols[0].room() < d.Size && s.isKnownToAll(o) }
 	if d.Disk == state.UpToDate && slices.ContainsFunc(s.Nodes, isTooSmall) {
@@ -72,7 +72,7 @@ func (s *saga) checkRoomEverywhere(n *Node) {
 }
 
 // isKnownToAll reports whether the meta data of all other disks say that n has a disk.
-func (s *saga) isKnownToAll(n *Node) bool {
+func (s *clusterRun) isKnownToAll(n *Node) bool {
 	return !slices.ContainsFunc(s.peersOf(n), func(o *Node) bool {
 		f, err := mdfile.Open(o.vols[0].place)
 		return !s.client(o) && (err != nil || f.Super.Peers[n.ID].Flags&md.PeerDeviceSeen == 0)
@@ -80,7 +80,7 @@ func (s *saga) isKnownToAll(n *Node) bool {
 }
 
 // wantedSize returns the size that the operator expects in the end.
-func (s *saga) wantedSize() (size unit.Sector) {
+func (s *clusterRun) wantedSize() (size unit.Sector) {
 	if s.Conf.Disk.DiskSize != 0 {
 		return s.Conf.Disk.DiskSize
 	}
@@ -91,7 +91,7 @@ func (s *saga) wantedSize() (size unit.Sector) {
 }
 
 // isSmall reports whether n is running and its volume is still smaller than wantedSize.
-func (s *saga) isSmall(n *Node) bool {
+func (s *clusterRun) isSmall(n *Node) bool {
 	if !s.usesOwnSize || n.Core == nil {
 		return false
 	}
@@ -101,7 +101,7 @@ func (s *saga) isSmall(n *Node) bool {
 
 // noteUnequalSizes lets nodes refuse each other's sizes for the next refusalTakes, if a connection changes its state
 // while some running node does not have the size that the operator wants.
-func (s *saga) noteUnequalSizes(t *replication.Transition) {
+func (s *clusterRun) noteUnequalSizes(t *replication.Transition) {
 	differs := func(n *Node) bool {
 		if n.Core == nil {
 			return false
@@ -110,7 +110,7 @@ func (s *saga) noteUnequalSizes(t *replication.Transition) {
 		return d.Size != s.wantedSize()
 	}
 	if t.Kind == replication.StConn && s.usesOwnSize && slices.ContainsFunc(s.Nodes, differs) {
-		s.sizesExcusedUntil = s.now + refusalTakes
+		s.sizesToleratedUntil = s.now + refusalTakes
 	}
 }
 
@@ -118,13 +118,13 @@ func (s *saga) noteUnequalSizes(t *replication.Transition) {
 // if a resize has not reached all nodes, or if the peer's disk is of day 0 and larger than this node's backing device.
 // The refused node does not hear the reason, so any refusal by a peer counts shortly after noteUnequalSizes has seen
 // a node of another size.
-func (s *saga) mayBeRefusedForSize(cause state.Cause) bool {
+func (s *clusterRun) mayBeRefusedForSize(cause state.Cause) bool {
 	isRefused := cause == state.CausePeerRefuses || cause == state.CausePeerDiskTooSmall || cause == state.CausePeerDeviceSmaller
-	return s.now < s.sizesExcusedUntil && (s.Conf.Disk.DiskSize != 0 || s.preset != 0) && isRefused
+	return s.now < s.sizesToleratedUntil && (s.Conf.Disk.DiskSize != 0 || s.preset != 0) && isRefused
 }
 
 // finishGrowth enlarges the remaining backing devices, and repeats a resize that has not reached all nodes.
-func (s *saga) finishGrowth() {
+func (s *clusterRun) finishGrowth() {
 	size := s.Conf.Disk.DiskSize
 	for _, n := range s.Nodes {
 		s.enlargeLikeOthers(n)
@@ -137,7 +137,7 @@ func (s *saga) finishGrowth() {
 
 // reshapeLog gives external meta data an activity log of another size, as resize --al-stripes does. That moves the
 // bitmap.
-func (s *saga) reshapeLog(n *Node) {
+func (s *clusterRun) reshapeLog(n *Node) {
 	v := n.vols[s.dice.Intn(len(n.vols))]
 	if !s.Conf.Meta.External || !v.attached || n.awaits(replication.CmdResize) || n.shell != nil {
 		return

@@ -202,7 +202,7 @@ func TestResizeWaitsForARemovedVolumeBehindAnotherNode(t *testing.T) {
 func TestGrowthSpreadsAfterAnEarlierResize(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.resize(nA, allSectors*3/2, false)
-		s.mend()
+		s.endFaults()
 		s.cut(nC, nA, nB, nD)
 		s.Conf.Disk.DiskSize = 2 * allSectors
 		for _, n := range []int{nA, nB, nC, nD} {

@@ -45,7 +45,7 @@ type snapshot struct {
 func (n *Node) takeSnapshot() snapshot {
 	all := snapshot{disks: n.takeImages()}
 	for _, v := range n.vols {
-		all.votes = append(all.votes, voteFile{data: v.vote.data, sightings: sideFile{data: v.vote.sightings.data}})
+		all.votes = append(all.votes, voteFile{data: v.vote.data, highWaterMarks: sideFile{data: v.vote.highWaterMarks.data}})
 	}
 	return all
 }
@@ -54,7 +54,7 @@ func (n *Node) takeSnapshot() snapshot {
 func (n *Node) restoreSnapshot(all snapshot) {
 	n.restore(all.disks)
 	for i, v := range n.vols {
-		v.vote.data, v.vote.sightings.data = all.votes[i].data, all.votes[i].sightings.data
+		v.vote.data, v.vote.highWaterMarks.data = all.votes[i].data, all.votes[i].highWaterMarks.data
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // inspect fills ev with what the core has asked about the data of a read: their checksum, whether they are all zero,
@@ -27,16 +27,16 @@ func inspect(io *replication.DiskIO, data []uint64, opinion checksum.Opinion, ev
 	if ev.Errno != 0 {
 		h, crc, zero = 0, 0, false
 	}
-	if io.Sum == look.Algorithm {
-		ev.Sum = sumOfLook(data)
-	} else if io.Sum == look.Opinion {
-		ev.Sum = opinion.Append(nil, bytesOf(data))
-	} else if io.Sum == replication.StoredSum {
-		ev.Sum = binary.BigEndian.AppendUint32(nil, uint32(checksum.Of(bytesOf(data))))
-	} else if strings.HasPrefix(io.Sum, "crc") {
-		ev.Sum = binary.BigEndian.AppendUint32(nil, crc)
-	} else if io.Sum != "" {
-		ev.Sum = binary.BigEndian.AppendUint64(nil, h)
+	if io.DigestAlg == compare.Algorithm {
+		ev.Digest = digestOfComparison(data)
+	} else if io.DigestAlg == compare.Opinion {
+		ev.Digest = opinion.Append(nil, bytesOf(data))
+	} else if io.DigestAlg == replication.StoredChecksum {
+		ev.Digest = binary.BigEndian.AppendUint32(nil, uint32(checksum.Of(bytesOf(data))))
+	} else if strings.HasPrefix(io.DigestAlg, "crc") {
+		ev.Digest = binary.BigEndian.AppendUint32(nil, crc)
+	} else if io.DigestAlg != "" {
+		ev.Digest = binary.BigEndian.AppendUint64(nil, h)
 	}
 	ev.Zero = io.Zero && zero
 }

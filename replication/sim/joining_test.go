@@ -18,7 +18,7 @@ func (s *stage) disconnectsWhileJoining(n, peer int) {
 }
 
 // The peer has not been asked, so it has not promised to stay Outdated, and must go on counting for quorum.
-func TestDisconnectWhileJoiningExcusesNoPeer(t *testing.T) {
+func TestDisconnectWhileJoiningExcludesNoPeer(t *testing.T) {
 	for _, order := range [][2]int{{nA, nB}, {nB, nA}} { // The lower node-id begins the transaction.
 		replaced, successor := order[0], order[1]
 		play(t, 3, func(s *stage) {

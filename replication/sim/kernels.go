@@ -27,19 +27,19 @@ import (
 //   - "differs, and no bit says so": This is a defect of the core. Never list such a run: repair it.
 
 // takeEachOtherForKernels has no node show that it is urbd.
-func (s *saga) takeEachOtherForKernels() {
+func (s *clusterRun) takeEachOtherForKernels() {
 	for _, l := range s.links {
 		l.Release = 0
 	}
 }
 
 // areKernels reports whether the nodes take each other for kernel DRBD.
-func (s *saga) areKernels() bool {
+func (s *clusterRun) areKernels() bool {
 	return !slices.ContainsFunc(s.links, func(l *link) bool { return l.Release != 0 })
 }
 
 // kernelsLackGoodDisk reports whether the nodes take each other for kernels, and no disk of a volume is better than
 // Outdated. Kernel DRBD needs primary --force then, even if all disks are connected.
-func (s *saga) kernelsLackGoodDisk(vol uint16) bool {
+func (s *clusterRun) kernelsLackGoodDisk(vol uint16) bool {
 	return s.areKernels() && !slices.ContainsFunc(s.Nodes, func(n *Node) bool { return n.vols[vol].Disk() > state.Outdated })
 }

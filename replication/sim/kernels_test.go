@@ -3,7 +3,7 @@ package sim
 import "testing"
 
 // Each of these runs meets something that urbd does not promise beside a kernel, and has to pass all the same.
-func TestKernelLivesAreJudgedByDRBDsPromise(t *testing.T) {
+func TestKernelRunsAreCheckedAgainstDRBDsGuarantees(t *testing.T) {
 	for _, c := range []struct {
 		seed  uint64
 		meets string
@@ -13,7 +13,7 @@ func TestKernelLivesAreJudgedByDRBDsPromise(t *testing.T) {
 		{452, "the operator ends a record by force"},
 		{507, "fault disk set back"},
 	} {
-		l := LiveCluster(Options{Seed: c.seed, Kernels: true})
+		l := RunCluster(Options{Seed: c.seed, Kernels: true})
 		if l.Fail != nil {
 			t.Errorf("seed %d: %s", c.seed, l.Fail.What)
 		} else if l.Cover[c.meets] == 0 {

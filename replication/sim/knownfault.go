@@ -27,7 +27,7 @@ func (f knownFault) String() string { return knownPrefix + string(f) }
 
 // votersOf returns the nodes that the quorum of the Primary of v may rest on. A Primary without a disk may have its
 // quorum from its peers' peers.
-func (s *saga) votersOf(v *Volume) (all []*Node) {
+func (s *clusterRun) votersOf(v *Volume) (all []*Node) {
 	borrows := !v.attached
 	for _, o := range s.Nodes {
 		through := func(server *Node) bool { return server.Core != nil && v.n.replicates(server) && server.replicates(o) }
@@ -41,20 +41,20 @@ func (s *saga) votersOf(v *Volume) (all []*Node) {
 // goesOnWithOldData reports whether a Primary answers a request from data that lack an answered write. A replaced
 // Primary may still answer requests that it carried out before its replacement. For such a node, only a write counts,
 // and only in a generation that has forked from the generation of the last answered write.
-func (s *saga) goesOnWithOldData(v *Volume, op *operation) bool {
-	newest := s.descent.truth[v.num]
+func (s *clusterRun) goesOnWithOldData(v *Volume, op *operation) bool {
+	newest := s.ancestry.truth[v.num]
 	if s.ousted[v] != 0 {
-		return op.isWrite() && s.descent.forked(v.shown(), newest)
+		return op.isWrite() && s.ancestry.forked(v.shown(), newest)
 	}
-	return !s.descent.stems(v.shown(), newest)
+	return !s.ancestry.descendsFrom(v.shown(), newest)
 }
 
 // kernelVotesAgain reports whether a Primary among kernels has a voter that also voted for the last answered write, and
 // has no attached disk with that write's generation. An Inconsistent disk does not count, because it takes the data of
 // any source. The packets of a kernel cannot tell a Primary what such a voter remembers.
-func (s *saga) kernelVotesAgain(v *Volume) bool {
+func (s *clusterRun) kernelVotesAgain(v *Volume) bool {
 	return s.areKernels() && slices.ContainsFunc(s.votersOf(v), func(o *Node) bool {
 		theirs := o.vols[v.num]
-		return slices.Contains(s.voted[v.num], o) && (o.Core == nil || !s.descent.good(theirs) || theirs.Disk() == state.Inconsistent)
+		return slices.Contains(s.voted[v.num], o) && (o.Core == nil || !s.ancestry.good(theirs) || theirs.Disk() == state.Inconsistent)
 	})
 }

@@ -9,9 +9,9 @@ import (
 
 // These tests are about two disks and a tie-breaker that part while no node is Primary (rule SpareVoters).
 
-// eachPartingOfTheLastDisk loses one disk, and then parts the other from the tie-breaker, from either side and with
+// eachLossOfTheLastDisk loses one disk, and then parts the other from the tie-breaker, from either side and with
 // either order of their node-ids.
-func eachPartingOfTheLastDisk(t *testing.T, stays bool, then func(s *stage, last, lost, tie int)) {
+func eachLossOfTheLastDisk(t *testing.T, stays bool, then func(s *stage, last, lost, tie int)) {
 	for _, c := range []struct{ last, lost, tie int }{{nA, nB, nC}, {nC, nA, nB}} {
 		for _, ends := range [][2]int{{c.last, c.tie}, {c.tie, c.last}} {
 			t.Run(fmt.Sprint(c, ends), func(t *testing.T) {
@@ -29,7 +29,7 @@ func eachPartingOfTheLastDisk(t *testing.T, stays bool, then func(s *stage, last
 
 // After the command disconnect, the last disk goes on alone as with DRBD, and the others cannot.
 func TestLastDiskGoesOnAfterADisconnect(t *testing.T) {
-	eachPartingOfTheLastDisk(t, true, func(s *stage, last, lost, tie int) {
+	eachLossOfTheLastDisk(t, true, func(s *stage, last, lost, tie int) {
 		s.primary(last)
 		s.write(last, 0, 1)
 		s.heal(lost, tie)
@@ -39,7 +39,7 @@ func TestLastDiskGoesOnAfterADisconnect(t *testing.T) {
 
 // After one of the two has gone down, any majority can start the cluster again.
 func TestVotersStayWhenTheClusterIsShutDown(t *testing.T) {
-	eachPartingOfTheLastDisk(t, false, func(s *stage, last, lost, tie int) {
+	eachLossOfTheLastDisk(t, false, func(s *stage, last, lost, tie int) {
 		s.refuses(last, promotion)
 		s.heal(lost, tie)
 		s.Run(2 * Second)

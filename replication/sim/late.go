@@ -29,9 +29,9 @@ func (s *Story) boot(n *Node) {
 	s.Cover["a disk opened late"]++
 	s.Configure(n)
 	s.Connect(n)
-	life := n.life
+	incarnation := n.incarnation
 	s.later(60e9, func() {
-		if n.life == life {
+		if n.incarnation == incarnation {
 			s.attachMissing(n)
 		}
 	})
@@ -59,7 +59,7 @@ func (s *Story) withoutDisk() {
 	if !s.InSync() || s.Link.dead() {
 		return
 	}
-	s.mendDisks()
+	s.endDiskErrors()
 	v, o := p.vols[s.dice.Intn(len(p.vols))], s.Other(p)
 	v.Detach(false)
 	s.after(s.dice.Between(0, 60e6), func() { s.Link.CutTo(p) })

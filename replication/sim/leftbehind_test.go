@@ -36,7 +36,7 @@ func withDyingDisk(t *testing.T, story func(s *stage, die func() *operation), se
 				s.write(nA, 0, 1) // The extent is in the activity log from now on.
 				s.ends(s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil), 0)
 				story(s, func() *operation { return cause(s) })
-				s.vol(nA).disk.mend()
+				s.vol(nA).disk.endFaults()
 			}, append(setups, func(s *stage) { s.Conf.Volatile = true })...)
 		})
 	}
@@ -105,7 +105,7 @@ func TestDeadDiskIsInvalidatedBesideAPeerThatIsNotTold(t *testing.T) {
 		s.cues[diskFails] = s.link(nA, nB).Cut
 		s.ends(die(), 0)
 		s.Nodes[nA].Kill(true)
-		s.vol(nA).disk.mend()
+		s.vol(nA).disk.endFaults()
 		s.start(nA)
 		s.are(state.UpToDate, nA)
 		s.do(nA, command{Kind: replication.CmdInvalidate})

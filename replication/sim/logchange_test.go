@@ -135,7 +135,7 @@ func TestLogChange_PrimaryReturnsWhileTheBitmapIsWritten(t *testing.T) {
 		disk.stick(60 * Second)
 		s.Link.Reset()
 		s.Wait(10*Second, "the bitmap is being written", func() bool { return len(disk.flying) > 0 })
-		disk.mend() // only that write is slow
+		disk.endFaults() // only that write is slow
 		s.Wait(30*Second, "connected again", func() bool { return s.allRepl(state.Established) })
 		s.writeAt(64)
 		s.Run(Second)
@@ -156,7 +156,7 @@ func TestLogOff_PrimaryLosesItsOnlyDisk(t *testing.T) {
 		a.disk.WriteErrors = 1
 		a.Submit(replication.OpWrite, extent, 8, false, nil)
 		s.Wait(10*Second, "the disk has failed", func() bool { return !a.attached })
-		a.disk.mend()
+		a.disk.endFaults()
 		a.Attach(s.Conf.Disk)
 		s.Run(Second)
 		s.Connect(s.A)

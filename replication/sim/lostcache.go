@@ -45,9 +45,9 @@ func (v *Volume) otherPrimariesWithData() (all nodes.Set) {
 	return all
 }
 
-// releaseKeeper ends the duty of a Primary to read the writes that another disk has lost with its cache. That duty
+// endLostCacheDuty ends the duty of a Primary to read the writes that another disk has lost with its cache. That duty
 // lasts until the node's role or the state of its disk changes. A node that has died gets here by its next attach.
-func (n *Node) releaseKeeper(t *replication.Transition) {
+func (n *Node) endLostCacheDuty(t *replication.Transition) {
 	for _, v := range n.vols {
 		if t.Kind == replication.StRole || t.Kind == replication.StDisk && uint16(t.Vol) == v.num {
 			n.w.oracle.release(v.num, n.ID)
@@ -76,7 +76,7 @@ func (w *World) reportsLostCaches() bool {
 func (n *Node) forgetCaches() {
 	clear(n.keptCaches)
 	for _, v := range n.vols {
-		v.disk.doubt()
+		v.disk.suspect()
 	}
 }
 
@@ -87,7 +87,7 @@ func (n *Node) followOwedWrites(t *replication.Transition) {
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !n.resumed:
 		n.w.oracle.forgive(n.ID)
-	case t.Kind == replication.StWritesLost && !n.volume(uint16(t.Vol)).reliesOnDoubtedDisk():
+	case t.Kind == replication.StWritesLost && !n.volume(uint16(t.Vol)).reliesOnSuspectDisk():
 		n.w.failf("node %d fails the flushes of volume %d, although none of its good disks can have lost a cache\n%s", n.ID, t.Vol, n.w.Dump())
 	}
 }

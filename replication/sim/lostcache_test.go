@@ -334,7 +334,7 @@ func TestFlushFailsAfterOwnCacheIsLost(t *testing.T) {
 		scene.write()
 		v.disk.FlushErrors = 1
 		s.cacheLost()
-		v.disk.doubt()
+		v.disk.suspect()
 		s.await("the detach", v.Detach(true).OK)
 		v.disk.cache, v.disk.FlushErrors = nil, 0
 		v.disk.powerCut()
@@ -350,7 +350,7 @@ func TestIdleVolumeLosesNoWritesWithItsDaemon(t *testing.T) {
 		for _, n := range s.Nodes[:nC] {
 			n.Kill(true)
 		}
-		s.mend()
+		s.endFaults()
 		s.primary(nC)
 		client := s.Nodes[nC]
 		idle, busy := client.vols[0], client.vols[1]

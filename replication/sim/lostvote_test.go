@@ -168,7 +168,7 @@ func TestRecord_LastDiskLosesItsVote(t *testing.T) {
 				if c.isDemoted {
 					s.secondary(nA)
 				}
-				s.keepsRecordDuring(s.mend)
+				s.keepsRecordDuring(s.endFaults)
 				if c.dropsVoters {
 					s.quorate()
 					s.cues["the record has ended: primary --force"] = func() {}
@@ -245,7 +245,7 @@ func TestRecord_OnlyVoterForgetsItsPromotion(t *testing.T) {
 		s.heal(nA, nB)
 		s.refusesWith(nA, "that is node-id 1 at present")
 		s.do(nB, byForce)
-		s.mend()
+		s.endFaults()
 		s.secondary(nB)
 		s.promises(replication.PromiseRecord, nA, nB, nC)
 		s.primary(nA)
@@ -271,8 +271,8 @@ func TestRecord_PrimaryGivesWayToAForgottenPromotion(t *testing.T) {
 }
 
 // The operator of a run demotes a Primary that cannot know of its replacement.
-func TestLifeWithAForgottenPromotion(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 75198129, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+func TestRunWithAForgottenPromotion(t *testing.T) {
+	if l := RunCluster(Options{Seed: 75198129, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
@@ -380,7 +380,7 @@ func TestRecord_FencingBothPeersEndsIt(t *testing.T) {
 			s.promises(replication.PromiseRecord, nB, nC)
 			s.refuses(n, promotion)
 		}
-		s.mend()
+		s.endFaults()
 		s.promises(replication.PromiseRecord, nA, nB, nC)
 		s.secondary(nA)
 		s.use(nB, 2, 1)
@@ -418,7 +418,7 @@ func TestRecord_NewDiskAfterAnUnrecordedGeneration(t *testing.T) {
 			s.Run(Second / 100) // A stores that B is excluded.
 			s.restartsWithVote(nA, nil)
 			s.use(nA, 1, 1)
-			s.mend()
+			s.endFaults()
 			s.cues["the record has ended"] = func() { s.failf("the record has ended") }
 			s.kill(fresh)
 			s.Nodes[fresh].provision(0)
@@ -430,8 +430,8 @@ func TestRecord_NewDiskAfterAnUnrecordedGeneration(t *testing.T) {
 	}
 }
 
-func TestLifeWithANewDiskAfterALostVote(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 95155359, Skewed: true}); l.Fail != nil {
+func TestRunWithANewDiskAfterALostVote(t *testing.T) {
+	if l := RunCluster(Options{Seed: 95155359, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

@@ -60,7 +60,7 @@ func (c *Cluster) beginAtFirstDay() {
 	c.await("all disks are good", c.InSync)
 }
 
-func (s *saga) replaceDisk(n *Node) {
+func (s *clusterRun) replaceDisk(n *Node) {
 	if !s.mayGiveUp(n) || slices.Contains(s.inUse(), n) || s.client(n) {
 		return
 	}
@@ -82,7 +82,7 @@ func (s *saga) replaceDisk(n *Node) {
 // growth is the number of sectors by which a volume grows in one step.
 const growth unit.Sector = 256
 
-func (s *saga) grow(n *Node) {
+func (s *clusterRun) grow(n *Node) {
 	to := s.Conf.Sectors + growth
 	if !s.spare(n) || s.Conf.Disk.DiskSize == 0 || s.usesOwnSize || to > n.vols[0].disk.sectors() {
 		return
@@ -106,7 +106,7 @@ func (s *saga) grow(n *Node) {
 // migrate moves the applications to another node as a live migration does, so two nodes are Primary for a while.
 // Meanwhile the old Primary may die, or a third node may die and return. Under a record, troublePartners adds more
 // faults.
-func (s *saga) migrate(to *Node) {
+func (s *clusterRun) migrate(to *Node) {
 	all := s.inUse()
 	if !s.Conf.Net.TwoPrimaries || len(all) != 1 || all[0] == to || !s.mayMigrateTo(to, all[0]) || !all[0].open() {
 		return
@@ -136,7 +136,7 @@ func (s *saga) migrate(to *Node) {
 	}
 }
 
-func (s *saga) bothWork(from, to *Node) {
+func (s *clusterRun) bothWork(from, to *Node) {
 	third, at := s.anyNode(), s.dice.Intn(8)
 	for i := range 4 {
 		s.applications()
@@ -161,7 +161,7 @@ func (s *saga) bothWork(from, to *Node) {
 
 // outdate plays a fence-peer handler of n. Over another network path it outdates each running Secondary that n has
 // lost. It always reports success.
-func (s *saga) outdate(n *Node) int32 {
+func (s *clusterRun) outdate(n *Node) int32 {
 	const outdated = 4
 	for _, o := range s.Nodes {
 		if o != n && o.Core != nil && !n.replicates(o) && !slices.Contains(s.inUse(), o) {

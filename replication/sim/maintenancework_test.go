@@ -15,7 +15,7 @@ func TestForgottenNodeIsNoSplitBrain(t *testing.T) {
 		s.kill(nB) // The history is not empty when the next generations begin.
 		s.use(nA, 0, 1)
 		s.start(nB)
-		s.mend()
+		s.endFaults()
 		s.kill(nC)
 		s.use(nA, 1, 3)
 		s.dismiss(nC, nA, nB)
@@ -84,7 +84,7 @@ func TestVolumeWithoutQuorumIsSetAside(t *testing.T) {
 		for _, n := range []int{nB, nC} {
 			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1, Vote: s.Nodes[n].vols[1].vote.data})
 		}
-		s.mend()
+		s.endFaults()
 		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
 	}, majority, twoVolumes)
 }
@@ -106,7 +106,7 @@ func TestVolumeIsSetAsideWhenItsRemovalBegins(t *testing.T) {
 			s.Run(Second)
 			s.ends(s.submit(nA, replication.OpWrite, 0), errIO)
 			s.expect(s.Cover["handler quorum-lost"] > 0, "the Primary has not lost its quorum")
-			s.mend()
+			s.endFaults()
 			s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
 		}, majority, twoVolumes, twoCopies, clients(nC))
 	}
@@ -156,7 +156,7 @@ func TestVolumeAddedAgainUnderAnotherPrimary(t *testing.T) {
 		for _, n := range []int{nB, nA, nC} {
 			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1, Vote: s.Nodes[n].vols[1].vote.data})
 		}
-		s.mend()
+		s.endFaults()
 		s.write(nB, 0, 2)
 		s.ends(s.Nodes[nB].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
 	}, majority, twoVolumes)
@@ -189,7 +189,7 @@ func TestNewVolumeMeetsTheRecordOfAnEarlierOne(t *testing.T) {
 		s.never("handler quorum-lost")
 		s.Run(Second)
 		s.do(nB, command{Kind: replication.CmdNewCurrentUUID, Vol: 1, ClearBitmap: true})
-		s.mend()
+		s.endFaults()
 		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
 	}, suspending, twoVolumes, clients(nD))
 }
@@ -241,7 +241,7 @@ func TestNewVolumeHasARecordOfFormerNodes(t *testing.T) {
 				s.write(nA, 0, 1)
 				s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), errIO)
 				c.begin(s)
-				s.mend()
+				s.endFaults()
 				s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
 			}, majority, twoVolumes)
 		})

@@ -18,9 +18,9 @@ func (p *peer) hear(k *wire.Packet) {
 	}
 }
 
-// judgeMeeting checks a state change against the UUID table. The first change of a volume's replication state on a
+// checkMeeting checks a state change against the UUID table. The first change of a volume's replication state on a
 // connection is checked against the exchange that hear has saved, and not against later packets.
-func (n *Node) judgeMeeting(t *replication.Transition) {
+func (n *Node) checkMeeting(t *replication.Transition) {
 	if t.Kind == replication.StRepl && t.Cause == state.CausePeerRemovesVolume {
 		// If the peer creates the volume again, the volume gets a new handshake on the same connection.
 		delete(n.peerOf(replication.ConnIndex(t.Conn)).met, uint16(t.Vol))
@@ -38,5 +38,5 @@ func (n *Node) judgeMeeting(t *replication.Transition) {
 			defer func() { p.talks[vol] = all }()
 		}
 	}
-	n.judge(t)
+	n.evaluate(t)
 }

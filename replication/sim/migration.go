@@ -32,15 +32,15 @@ type partnership struct {
 	unwanted bool
 }
 
-func (s *saga) mayMigrateUnderRecord() bool { return s.guarded && s.Conf.Net.TwoPrimaries }
+func (s *clusterRun) mayMigrateUnderRecord() bool { return s.guarded && s.Conf.Net.TwoPrimaries }
 
 // arePartners reports whether one of two Primaries was promoted beside the other.
-func (s *saga) arePartners(a, b *Node) bool {
+func (s *clusterRun) arePartners(a, b *Node) bool {
 	return s.partners[a] != nil && s.partners[a].other == b && s.partners[b] != nil && s.partners[b].other == a
 }
 
 // notePartner finds the Primary beside which n has just been promoted, if there is one.
-func (s *saga) notePartner(n *Node) {
+func (s *clusterRun) notePartner(n *Node) {
 	delete(s.partners, n)
 	for _, o := range s.inUse() {
 		if s.mayMigrateUnderRecord() && o != n && (o.Core.Primary() || s.resuming[o]) && (n.replicates(o) || s.wasAdmittedBy(n, o)) {
@@ -51,14 +51,14 @@ func (s *saga) notePartner(n *Node) {
 
 // wasAdmittedBy reports whether o has stored a record that has n as its second Primary. A Primary whose daemon
 // was replaced can admit n before their handshake has ended.
-func (s *saga) wasAdmittedBy(n, o *Node) bool {
+func (s *clusterRun) wasAdmittedBy(n, o *Node) bool {
 	vote, err := record.DecodeVote(o.vols[0].vote.data)
 	r := &vote.Record
 	return err == nil && !s.linkOf(n, o).dead() && r.Pairing == record.Together && r.Primary == o.ID && r.Second == n.ID
 }
 
 // noteApart notes whether a Primary is connected to its partner.
-func (s *saga) noteApart(n *Node) {
+func (s *clusterRun) noteApart(n *Node) {
 	switch p := s.partners[n]; {
 	case p == nil:
 	case n.replicates(p.other):
@@ -70,14 +70,14 @@ func (s *saga) noteApart(n *Node) {
 
 // goesOnAlone reports whether the Primary n was without its partner from the start of the request op until its answer.
 // At most one of two partners may answer such requests.
-func (s *saga) goesOnAlone(n *Node, op *operation) bool {
+func (s *clusterRun) goesOnAlone(n *Node, op *operation) bool {
 	p := s.partners[n]
 	return p.apartSince != 0 && op.begin > p.apartSince
 }
 
 // noteReturn allows a Primary whose daemon was replaced to answer requests again, if it was one of two Primaries and no
 // promotion has replaced it since. Under the promise, a record that counts must name it again (rule Separation).
-func (s *saga) noteReturn(n *Node) {
+func (s *clusterRun) noteReturn(n *Node) {
 	for _, v := range n.vols {
 		if s.partners[n] != nil && (!s.isPromised(v) || s.agreement.namesAsPrimary(v)) {
 			delete(s.ousted, v)
@@ -86,10 +86,10 @@ func (s *saga) noteReturn(n *Node) {
 }
 
 // isUnwanted reports whether the node is a second Primary that nobody has asked for.
-func (s *saga) isUnwanted(n *Node) bool { return s.partners[n] != nil && s.partners[n].unwanted }
+func (s *clusterRun) isUnwanted(n *Node) bool { return s.partners[n] != nil && s.partners[n].unwanted }
 
 // demoteUnwanted demotes n by force if a promoter has made n the second Primary by mistake.
-func (s *saga) demoteUnwanted(n *Node) {
+func (s *clusterRun) demoteUnwanted(n *Node) {
 	if s.isUnwanted(n) && n.Core != nil && n.open() {
 		s.Cover["a promoter made a second Primary"]++
 		n.Command(replication.Command{Kind: replication.CmdSecondary, Force: true})
@@ -98,7 +98,7 @@ func (s *saga) demoteUnwanted(n *Node) {
 
 // troublePartners injects a fault while two nodes are Primary under a record. The fault may cause one Primary to go on
 // without the other.
-func (s *saga) troublePartners(from, to *Node) {
+func (s *clusterRun) troublePartners(from, to *Node) {
 	one, other := from, to
 	if s.dice.Chance(0.5) {
 		one, other = to, from
@@ -135,7 +135,7 @@ func (s *saga) troublePartners(from, to *Node) {
 }
 
 // endMigration demotes a node that was one of two Primaries, whatever has become of its requests.
-func (s *saga) endMigration(from *Node) {
+func (s *clusterRun) endMigration(from *Node) {
 	if from.Core != nil {
 		s.within(30*Second, func() bool { return !from.rising() })
 		s.resuming[from] = false
@@ -148,7 +148,7 @@ func (s *saga) endMigration(from *Node) {
 // endPartedMigration demotes one of two Primaries that have been disconnected from each other, once all disks are
 // UpToDate. The stamps of such Primaries cannot show that two disks are equal, so blocks may stay marked until the
 // demotion (rule DualPrimaryData).
-func (s *saga) endPartedMigration() {
+func (s *clusterRun) endPartedMigration() {
 	all := s.inUse()
 	lacksGoodDisk := func(n *Node) bool {
 		return !s.client(n) && slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() != state.UpToDate })
@@ -161,7 +161,7 @@ func (s *saga) endPartedMigration() {
 
 // endMigrationBeforeResync demotes a Primary whose disk lacks data while its partner has no disk. The resync of that
 // disk waits for a demotion, as docs/internals/cluster.md says.
-func (s *saga) endMigrationBeforeResync() {
+func (s *clusterRun) endMigrationBeforeResync() {
 	all := s.inUse()
 	if len(all) != 2 || !s.arePartners(all[0], all[1]) || !s.Quiet() {
 		return

@@ -117,15 +117,15 @@ func TestClientPartsFromSecondPrimary(t *testing.T) {
 
 // rewrites has a node write four blocks of its own again and again, without a pause at first.
 func (s *stage) rewrites(n, first int, lasts int64) {
-	begin, life := s.now, s.Nodes[n].life
+	begin, incarnation := s.now, s.Nodes[n].incarnation
 	for b := range 4 {
 		var next func()
 		next = func() {
-			if s.now > begin+lasts || s.Nodes[n].life != life {
+			if s.now > begin+lasts || s.Nodes[n].incarnation != incarnation {
 				return
 			}
 			s.submit(n, replication.OpWrite, first+b).then = func(op *operation) {
-				s.expect(op.Errno == 0 || s.Nodes[n].life != life, "%v: errno %d", op.op, op.Errno)
+				s.expect(op.Errno == 0 || s.Nodes[n].incarnation != incarnation, "%v: errno %d", op.op, op.Errno)
 				s.after(max(s.now-begin-15e6, 0)/5, next)
 			}
 		}
@@ -254,7 +254,7 @@ func TestSecondPrimaryAvoidsADiskLeftBehind(t *testing.T) {
 				s.expect(s.vol(nB).Disk() != state.UpToDate, "B is UpToDate without an answered write")
 				s.Run(30 * Second)
 				s.secondary(from)
-			}, clients(nC, nD), majority, twoPrimaries, patientPings)
+			}, clients(nC, nD), majority, twoPrimaries, longPingTimeout)
 		})
 	}
 }
@@ -283,7 +283,7 @@ func TestSecondPrimaryJoinsWhileADiskIsLeftBehind(t *testing.T) {
 				}
 				s.Run(30 * Second)
 				s.secondary(from)
-			}, clients(nC, nD), majority, twoPrimaries, patientPings)
+			}, clients(nC, nD), majority, twoPrimaries, longPingTimeout)
 		}
 	}
 }
@@ -314,8 +314,8 @@ func TestPrimaryGoesOnBesideAPartnerWithoutQuorum(t *testing.T) {
 
 // In this run only the old Primary flushes after a write of the new one, which then loses that write in a power cut.
 // Guarantee NoLoss allows that, because a flush covers only the writes of its own node.
-func TestLifeWithAFlushOnTheOtherPrimary(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 95310641, Skewed: true}); l.Fail != nil {
+func TestRunWithAFlushOnTheOtherPrimary(t *testing.T) {
+	if l := RunCluster(Options{Seed: 95310641, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
@@ -347,15 +347,15 @@ func TestRecordConfirmsAWithdrawnGeneration(t *testing.T) {
 	}, suspending, twoPrimaries)
 }
 
-func TestLifeWithAWithdrawnGenerationThatIsConfirmed(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 97530692, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+func TestRunWithAWithdrawnGenerationThatIsConfirmed(t *testing.T) {
+	if l := RunCluster(Options{Seed: 97530692, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
 
 // A begins a generation and is demoted. The client C has followed into that generation, but its vote on the demotion
 // overtakes the status report that says so. A has the only good disk, and has to go on following C.
-func TestDemotedPrimaryIsAheadOfItsPartnersStanding(t *testing.T) {
+func TestDemotedPrimaryIsAheadOfItsPartnersReport(t *testing.T) {
 	for name, quorum := range map[string]setup{"record": suspending, "no record": func(*stage) {}} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(s *stage) {
@@ -377,8 +377,8 @@ func TestDemotedPrimaryIsAheadOfItsPartnersStanding(t *testing.T) {
 	}
 }
 
-func TestLifeWithAVoteThatOvertakesAStanding(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 98020359, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+func TestRunWithAVoteThatOvertakesAReport(t *testing.T) {
+	if l := RunCluster(Options{Seed: 98020359, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

@@ -73,17 +73,17 @@ type endpoint struct {
 
 // stream is one direction of one TCP connection.
 type stream struct {
-	from, to *endpoint
-	which    wire.Stream
-	held     *message // This message waits for its send time, or until another message is sent.
-	queue    messages // TCP has not accepted these messages yet.
-	wire     messages // TCP has accepted these messages, but has not delivered them.
-	taking   bool     // An event is scheduled in which TCP accepts the first message in queue.
-	bytes    int      // TCP has accepted this many bytes that the receiver has not read.
-	last     int64    // This is the arrival time of the newest message. No later one arrives earlier.
-	blocked  bool     // The receiving core cannot take more packets for now.
-	coming   bool     // An event is scheduled that delivers the first message in wire.
-	life     int      // This is the sender's Node.run when TCP began to accept a message.
+	from, to    *endpoint
+	which       wire.Stream
+	held        *message // This message waits for its send time, or until another message is sent.
+	queue       messages // TCP has not accepted these messages yet.
+	wire        messages // TCP has accepted these messages, but has not delivered them.
+	taking      bool     // An event is scheduled in which TCP accepts the first message in queue.
+	bytes       int      // TCP has accepted this many bytes that the receiver has not read.
+	last        int64    // This is the arrival time of the newest message. No later one arrives earlier.
+	blocked     bool     // The receiving core cannot take more packets for now.
+	coming      bool     // An event is scheduled that delivers the first message in wire.
+	incarnation int      // This is the sender's Node.run when TCP began to accept a message.
 
 	// The methods taken and arrived are stored here, because each new method value would be allocated.
 	onTaken, onArrival func()
@@ -134,9 +134,9 @@ func (p *peer) down(why replication.Down, text string) {
 		return
 	}
 	p.ending = true
-	life := n.life
+	incarnation := n.incarnation
 	n.w.after(n.w.rng.Between(10e3, 2e6), func() {
-		if n.life != life || !p.started {
+		if n.incarnation != incarnation || !p.started {
 			return
 		}
 		p.started, p.ending = false, false
@@ -214,14 +214,14 @@ func (l *link) establish(pa, pb *peer) {
 
 func (e *endpoint) comesUp(resolve bool) {
 	n := e.node
-	life := n.life
+	incarnation := n.incarnation
 	n.w.after(n.w.rng.Between(0, e.l.Shake), func() {
-		if n.life != life || e.closed || e.peer.end != e {
+		if n.incarnation != incarnation || e.closed || e.peer.end != e {
 			return
 		}
 		e.up = true
 		n.tracef("connection up")
-		e.peer.resolve, e.peer.talks, e.peer.met = resolve, map[uint16]*talk{}, map[uint16]talk{}
+		e.peer.resolve, e.peer.talks, e.peer.met = resolve, map[uint16]*announcements{}, map[uint16]announcements{}
 		n.step(&replication.Event{Kind: replication.EvConnUp, Conn: e.peer.idx, Version: e.level.Version,
 			Features: e.level.Features, Release: e.release, Resolve: resolve})
 		for i := range e.other.out {
@@ -295,7 +295,7 @@ func (s *stream) take() {
 		return
 	}
 	s.taking = true
-	s.life = e.node.life
+	s.incarnation = e.node.incarnation
 	e.l.w.after(e.l.w.rng.Between(1e3, 30e3), s.onTaken)
 }
 
@@ -303,7 +303,7 @@ func (s *stream) take() {
 func (s *stream) taken() {
 	e := s.from
 	s.taking = false
-	if e.closed || e.node.life != s.life {
+	if e.closed || e.node.incarnation != s.incarnation {
 		return
 	}
 	m := s.queue.pop()
@@ -415,8 +415,8 @@ func (e *endpoint) packet(which wire.Stream, m *message) {
 			n.w.failf("packet %v: %d bytes announced, %d sectors sent", p.Code, p.DataLen, len(m.data))
 		}
 		ev.Buf = n.takeBuf(m.data)
-		if alg := replication.PayloadSum(p); alg != "" {
-			inspect(&replication.DiskIO{Sum: alg, Bytes: p.DataLen}, m.data, checksum.Opinion{}, &ev)
+		if alg := replication.PayloadDigestAlg(p); alg != "" {
+			inspect(&replication.DiskIO{DigestAlg: alg, Bytes: p.DataLen}, m.data, checksum.Opinion{}, &ev)
 		}
 	}
 	if !n.w.quiet {
@@ -469,9 +469,9 @@ func (e *endpoint) boundStop() {
 	if !e.closing || e.closed || !e.other.closed && !e.l.dead() {
 		return
 	}
-	life := e.node.life
+	incarnation := e.node.incarnation
 	e.l.w.after(stopTimeout, func() {
-		if e.node.life == life && !e.closed {
+		if e.node.incarnation == incarnation && !e.closed {
 			e.close(true)
 			e.peer.down(replication.DownDropped, "stopped")
 		}

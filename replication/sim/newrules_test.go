@@ -46,7 +46,7 @@ func TestPrimaryCrashesJustAfterItsPairBecameACluster(t *testing.T) {
 		s.Nodes[nA].Kill(true)
 		s.Run(30 * Second)
 		s.do(nB, command{Kind: replication.CmdDelPeer, Peer: nC})
-		s.mend()
+		s.endFaults()
 		s.expect(s.vol(nA).disk.now.data[0] == written, "the Secondary has undone a flushed write")
 	}, async, func(s *stage) { s.Conf.Slots = 2 })
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -23,22 +23,22 @@ const (
 type Node struct {
 	used unit.Sector // How much of a new disk holds old data: see thin.go.
 
-	w      *World
-	ID     uint8
-	Core   *replication.Core  // Core is nil while the node is dead.
-	config replication.Config // What Core was made with.
-	net    replication.NetConf
-	life   int   // run grows with each death, so that events scheduled before the death can be ignored.
-	left   int64 // left is when the node last lost its connection to the other node of a pair.
-	vols   []*Volume
-	peers  []*peer
+	w           *World
+	ID          uint8
+	Core        *replication.Core  // Core is nil while the node is dead.
+	config      replication.Config // What Core was made with.
+	net         replication.NetConf
+	incarnation int   // run grows with each death, so that events scheduled before the death can be ignored.
+	left        int64 // left is when the node last lost its connection to the other node of a pair.
+	vols        []*Volume
+	peers       []*peer
 
 	bufs      map[replication.BufID][]uint64
 	nextBuf   replication.BufID
 	replacing *replacement
 	replies   map[uint64]*Pending
 	nextCmd   uint64
-	seen      *replication.Seen
+	seen      *replication.Coverage
 	stale     bool  // The core has had an event since the last call of Ready.
 	tickAt    int64 // This is the time of the scheduled tick, or 0 if there is none.
 	idle      int   // Ready has been called this many times at the time idleAt.
@@ -93,9 +93,9 @@ type peer struct {
 	started bool // started is true between ConnStart and EvConnDown.
 	ending  bool // EvConnDown is scheduled.
 	end     *endpoint
-	resolve bool             // This node had RESOLVE_CONFLICTS in the last connection.
-	talks   map[uint16]*talk // talks has the latest UUIDs and states of the last connection, by volume.
-	met     map[uint16]talk  // met has a copy of each talk as it was at the handshake.
+	resolve bool                      // This node had RESOLVE_CONFLICTS in the last connection.
+	talks   map[uint16]*announcements // talks has the latest UUIDs and states of the last connection, by volume.
+	met     map[uint16]announcements  // met has a copy of each talk as it was at the handshake.
 }
 
 // Pending is a command that waits for its reply.
@@ -104,7 +104,7 @@ type Pending struct {
 	Code state.RV
 	Text string
 	kind replication.CmdKind
-	seen *look.Result
+	seen *compare.Result
 	then []func(*Pending)
 }
 
@@ -124,7 +124,7 @@ func (n *Node) Start(opts replication.ResOpts) {
 		panic("sim: node started twice")
 	}
 	n.config = replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
-		Depth: depth, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: !n.w.keepsNoVotes, KeepsGeneration: true, Report: n.w.reports,
+		Depth: depth, Coverage: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: !n.w.keepsNoVotes, KeepsGeneration: true, Report: n.w.reports,
 		AskOpeners: n.shell != nil, AskSize: n.shell != nil, AskAccess: n.servesReaders, OnlyVotes: n.onlyVotes}
 	n.Core = replication.New(n.config)
 	n.replies = map[uint64]*Pending{}
@@ -155,10 +155,10 @@ func (n *Node) step(ev *replication.Event) {
 // stepLater schedules the oldest waiting event for the end of the pause. If the pause has been extended by then, the
 // event goes on waiting.
 func (n *Node) stepLater() {
-	life := n.life
+	incarnation := n.incarnation
 	n.w.atTime(n.paused, func() {
 		switch {
-		case n.life != life:
+		case n.incarnation != incarnation:
 		case n.w.now < n.paused:
 			n.stepLater()
 		default:
@@ -242,9 +242,9 @@ func (n *Node) ready() {
 func (n *Node) tick(at int64) {
 	at = max(at-n.skew, n.w.now+grain)
 	n.tickAt = at
-	life := n.life
+	incarnation := n.incarnation
 	n.w.atTime(at, func() {
-		if n.life != life || n.tickAt != at {
+		if n.incarnation != incarnation || n.tickAt != at {
 			return
 		}
 		n.tickAt = 0
@@ -257,7 +257,7 @@ func (n *Node) tick(at int64) {
 func (n *Node) start(fx *replication.Effects) {
 	n.w.digest.effects(n.w.now, n.ID, fx)
 	for _, x := range fx.Caches {
-		n.keptCaches[x.Vol] = x.Kept
+		n.keptCaches[x.Vol] = x.Trusted
 	}
 	for i := range fx.Trace {
 		n.transition(&fx.Trace[i])
@@ -266,8 +266,8 @@ func (n *Node) start(fx *replication.Effects) {
 		n.startMeta(fx.Meta[i])
 	}
 	for i := range fx.Disk {
-		if fx.Disk[i].Guessed != 0 {
-			n.w.Cover[guessIsOverwritten]++
+		if fx.Disk[i].CrashDirty != 0 {
+			n.w.Cover[crashDirtyBlockIsOverwritten]++
 		}
 		n.startDisk(fx.Disk[i])
 	}
@@ -289,9 +289,9 @@ func (n *Node) start(fx *replication.Effects) {
 	for _, op := range fx.Conn {
 		n.connOp(op)
 	}
-	life := n.life
+	incarnation := n.incarnation
 	for _, r := range fx.Reply {
-		if n.life == life { // A story may kill the node when it gets a reply. A dead daemon sends no further replies.
+		if n.incarnation == incarnation { // A story may kill the node when it gets a reply. A dead daemon sends no further replies.
 			n.reply(r)
 		}
 	}
@@ -319,11 +319,11 @@ func (n *Node) transition(t *replication.Transition) {
 	}
 	n.w.Cover[n.w.names.transition(t)]++
 	n.w.changes++
-	n.inheritDoubt(t)
+	n.inheritSuspicion(t)
 	n.followOwedWrites(t)
 	n.checkSetBack(t)
-	if t.Kind == replication.StBadSector && n.w.mendsBadSectors {
-		n.volume(uint16(t.Vol)).mendBadSectors()
+	if t.Kind == replication.StBadSector && n.w.repairsBadSectors {
+		n.volume(uint16(t.Vol)).repairBadSectors()
 	}
 	if t.Kind == replication.StConn && n.w.garble == nil && t.Cause == state.CauseWrongBarrierAck {
 		n.w.failf("node %d: %s", n.ID, t.Why) // A reconnect would hide the wrong barrier ack.
@@ -337,7 +337,7 @@ func (n *Node) transition(t *replication.Transition) {
 	}
 	if t.Kind == replication.StRepl && state.Repl(t.From).IsSource() {
 		v := n.volume(uint16(t.Vol))
-		v.lostAsSource, v.lostInLife = v.Disk() <= state.Failed, n.life
+		v.lostAsSource, v.lostInRun = v.Disk() <= state.Failed, n.incarnation
 	}
 	if t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
@@ -352,7 +352,7 @@ func (n *Node) transition(t *replication.Transition) {
 	n.peerLostCache = n.peerLostCache && t.Kind != replication.StConn
 	// The UUID tables describe only how a pair compares generations.
 	if len(n.w.Nodes) == 2 && !n.Core.Status().Cluster {
-		n.judgeMeeting(t)
+		n.checkMeeting(t)
 	}
 	if n.w.moved != nil {
 		n.w.moved(n, t)
@@ -393,12 +393,12 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 		n.net = *cmd.Net
 	}
 	if cmd.Kind == replication.CmdNewVolume {
-		cmd.CacheKept = n.keptCaches[uint16(cmd.Vol)]
-		n.loadSightings(&cmd)
+		cmd.CacheTrusted = n.keptCaches[uint16(cmd.Vol)]
+		n.loadHighWaterMarks(&cmd)
 	}
 	n.resumed = cmd.Kind == replication.CmdResumePrimary || n.resumed && cmd.Kind != replication.CmdSecondary
 	switch cmd.Kind {
-	case replication.CmdAttach, replication.CmdResumePrimary, replication.CmdNewVolume, replication.CmdNewPeer, replication.CmdLook:
+	case replication.CmdAttach, replication.CmdResumePrimary, replication.CmdNewVolume, replication.CmdNewPeer, replication.CmdCompare:
 	case replication.CmdDelVolume: // A repeat would remove the volume without creating it again.
 	default:
 		n.lastCmd = &cmd
@@ -436,7 +436,7 @@ var cmdNames = map[replication.CmdKind]string{
 	replication.CmdResumeIO: "resume-io", replication.CmdOutdate: "outdate", replication.CmdNewCurrentUUID: "new-current-uuid",
 	replication.CmdVerify: "verify", replication.CmdResyncAfter: "resync-after", replication.CmdResize: "resize", replication.CmdResumePrimary: "resume-primary", replication.CmdHandOver: "hand-over",
 	replication.CmdFlushFailed: "flush-failed", replication.CmdForgetPeer: "forget-peer", replication.CmdBeginReading: "begin-reading",
-	replication.CmdEndReading: "end-reading", replication.CmdOpeners: "openers", replication.CmdLook: "look", replication.CmdCloseChecked: "close-checked",
+	replication.CmdEndReading: "end-reading", replication.CmdOpeners: "openers", replication.CmdCompare: "look", replication.CmdCloseChecked: "close-checked",
 }
 
 func (n *Node) reply(r replication.Reply) {
@@ -446,7 +446,7 @@ func (n *Node) reply(r replication.Reply) {
 	}
 	delete(n.replies, r.ID)
 	n.tracef("reply %d: %d %s", r.ID, r.Code, r.Text)
-	p.Done, p.Code, p.Text, p.seen = true, r.Code, r.Text, r.Seen
+	p.Done, p.Code, p.Text, p.seen = true, r.Code, r.Text, r.Comparison
 	for _, f := range p.then {
 		f(p)
 	}
@@ -460,7 +460,7 @@ func (n *Node) handler(h replication.Handler) {
 	if h.ID == 0 {
 		return
 	}
-	life := n.life
+	incarnation := n.incarnation
 	if strings.HasPrefix(h.Name, "before-resync") {
 		done := replication.Event{Kind: replication.EvHandlerDone, ID: h.ID}
 		if n.w.now < n.refusesResyncsUntil {
@@ -471,14 +471,14 @@ func (n *Node) handler(h replication.Handler) {
 			return
 		}
 		n.w.after(n.before.Between(n.beforeAtLeast, cmp.Or(n.beforeAtMost, 20*Second)), func() {
-			if n.life == life {
+			if n.incarnation == incarnation {
 				n.step(&done)
 			}
 		})
 		return
 	}
 	n.w.after(n.w.rng.Between(1e6, 50e6), func() {
-		if n.life != life {
+		if n.incarnation != incarnation {
 			return
 		}
 		exit := int32(1)
@@ -496,9 +496,9 @@ func (n *Node) stepAfter(delay int64, ev *replication.Event) {
 		n.step(ev)
 		return
 	}
-	life := n.life
+	incarnation := n.incarnation
 	n.w.after(delay, func() {
-		if n.life == life {
+		if n.incarnation == incarnation {
 			n.step(ev)
 		}
 	})
@@ -529,7 +529,7 @@ const poison = 0xdeadbeefdeadbeef
 func (n *Node) memory(r replication.BufRef, sectors int) []uint64 {
 	switch r.Kind {
 	case replication.BufTag:
-		if r.Index == look.Tag {
+		if r.Index == compare.Tag {
 			return n.replacing.mem[:sectors]
 		}
 		return n.volume(r.Vol).tags[r.Index].mem[:sectors]
@@ -571,7 +571,7 @@ func (n *Node) reset() {
 	n.tracef("fenced")
 	n.forgetCaches()
 	n.exposed = nil
-	n.life++
+	n.incarnation++
 	for _, v := range n.vols {
 		v.disk.powerCut()
 		v.abandon()
@@ -601,7 +601,7 @@ func (n *Node) die(power, devices bool) {
 		}
 	}
 	n.Core, n.paused, n.deaf, n.lastCmd, n.late = nil, 0, false, nil, nil
-	n.life++
+	n.incarnation++
 	for _, p := range n.peers {
 		p.started = false
 		if p.end != nil {
@@ -642,5 +642,5 @@ func streamIndex(s wire.Stream) int {
 	return 0
 }
 
-// guessIsOverwritten counts the writes of a resync before which the daemon would save the old block.
-const guessIsOverwritten = "a resync writes over a guess"
+// crashDirtyBlockIsOverwritten counts the writes of a resync before which the daemon would save the old block.
+const crashDirtyBlockIsOverwritten = "a resync writes over a guess"

@@ -3,7 +3,7 @@ package sim
 import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // This file carries out the I/O that a core asks of its disks.
@@ -18,21 +18,21 @@ func (n *Node) startMeta(m replication.MetaIO) {
 	mem := m.Mem
 	logExtents, isTransaction := v.logAfter(&m)
 	if isTransaction {
-		v.judgeEvictions(&m, logExtents)
+		v.checkEvictions(&m, logExtents)
 	}
 	x := d.begin(&write{off: m.Off - d.base.Bytes(), meta: mem, durable: m.Durable})
 	if m.NoFlush {
 		x.covers = 0
 		n.w.Cover["a transaction begins without a flush"]++
 	}
-	life := n.life
+	incarnation := n.incarnation
 	v.inflight++
 	latency := d.latency()
 	if d.metaDelay != nil {
 		latency += d.metaDelay(&m)
 	}
 	n.w.after(latency, func() {
-		if n.life != life {
+		if n.incarnation != incarnation {
 			return
 		}
 		d.land(x)
@@ -64,7 +64,7 @@ type outcome struct {
 	errno   int32
 	isHole  bool
 	data    []uint64 // What a read has brought.
-	check   look.Check
+	check   compare.Check
 	opinion checksum.Opinion
 	stored  []byte // The checksum that was looked up.
 }
@@ -79,12 +79,12 @@ func (n *Node) startDisk(io replication.DiskIO) {
 	if io.Op != replication.OpFlush && (sectors == 0 || int(io.Sector)+sectors > len(v.disk.now.data)) {
 		n.w.failf("node %d: %v of sectors %d+%d leaves the data area of %d", n.ID, io.Op, io.Sector, sectors, len(v.disk.now.data))
 	}
-	if v.sums != nil && io.Op != replication.OpFlush && io.Reading != look.AsIs {
+	if v.sums != nil && io.Op != replication.OpFlush && io.Reading != compare.AsIs {
 		v.sums.start(&io)
 		return
 	}
 	v.perform(&io, func(o outcome) {
-		v.showRot(&io, o.data)
+		v.showCorruption(&io, o.data)
 		v.tell(&io, o)
 	})
 }
@@ -101,18 +101,18 @@ func (v *Volume) perform(io *replication.DiskIO, then func(outcome)) {
 		x.data = make([]uint64, sectors)
 	}
 	if x.isLogged = n.Core.IsLogged(io); x.isLogged {
-		v.judgeLoggedWrite(x)
+		v.checkLoggedWrite(x)
 	}
 	hole := io.MapOnly && n.findHole(v, io)
 	v.checkOverlap(io)
 	d.begin(x)
 	v.ios = append(v.ios, *io)
 	v.inflight++
-	life := n.life
+	incarnation := n.incarnation
 	latency := d.latencyOf(io)
 	retry := d.retryOf(io)
 	n.w.after(latency+retry, func() {
-		if n.life != life {
+		if n.incarnation != incarnation {
 			return
 		}
 		d.land(x)
@@ -126,7 +126,7 @@ func (v *Volume) perform(io *replication.DiskIO, then func(outcome)) {
 			n.w.Cover["a read error comes late"]++
 			n.step(&replication.Event{Kind: replication.EvSlowReadError, Vol: io.Vol, Sector: io.Sector, Bytes: io.Bytes})
 		}
-		if n.life != life {
+		if n.incarnation != incarnation {
 			return
 		}
 		then(v.finish(io, x))
@@ -167,12 +167,12 @@ func (v *Volume) finish(io *replication.DiskIO, x *write) (o outcome) {
 // tell gives the core the end of an operation.
 func (v *Volume) tell(io *replication.DiskIO, o outcome) {
 	n := v.n
-	ev := replication.Event{Kind: replication.EvDiskDone, ID: io.ID, Errno: o.errno, Zero: o.isHole, Check: o.check, Sum: o.stored}
+	ev := replication.Event{Kind: replication.EvDiskDone, ID: io.ID, Errno: o.errno, Zero: o.isHole, Check: o.check, Digest: o.stored}
 	if o.errno != 0 {
 		if io.Op != replication.OpRead {
 			v.noteFailedWrite()
 		}
-		isDigest := io.Sum != "" && io.Sum != look.Algorithm && io.Sum != look.Opinion
+		isDigest := io.DigestAlg != "" && io.DigestAlg != compare.Algorithm && io.DigestAlg != compare.Opinion
 		v.digestFailed = v.digestFailed || isDigest
 		n.w.findsEqualBlocks = n.w.findsEqualBlocks || isDigest
 		if io.Op == replication.OpFlush {

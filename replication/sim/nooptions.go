@@ -15,42 +15,42 @@ import (
 //
 // Two of three such runs are those of a pair. Their disks do not fail, and no daemon is replaced.
 
-// carelessLife is such a run. All its writes have FUA, so the oracle demands each answered write from every later read.
-type carelessLife struct {
+// defaultsRun is such a run. All its writes have FUA, so the oracle demands each answered write from every later read.
+type defaultsRun struct {
 	*Cluster
 	dice *Rand
 }
 
-// carelessTroubles are what happens to a running node.
-var carelessTroubles = []struct {
+// defaultsTroubles are what happens to a running node.
+var defaultsTroubles = []struct {
 	name string
-	do   func(*carelessLife, *Node)
+	do   func(*defaultsRun, *Node)
 }{
-	{"promotion", (*carelessLife).promote},
-	{"promotion", (*carelessLife).promote},
-	{"promotion", (*carelessLife).promote},
-	{"demotion", func(s *carelessLife, n *Node) { s.Try(n, replication.Command{Kind: replication.CmdSecondary}) }},
-	{"down", (*carelessLife).down},
-	{"disconnect", func(s *carelessLife, n *Node) {
+	{"promotion", (*defaultsRun).promote},
+	{"promotion", (*defaultsRun).promote},
+	{"promotion", (*defaultsRun).promote},
+	{"demotion", func(s *defaultsRun, n *Node) { s.Try(n, replication.Command{Kind: replication.CmdSecondary}) }},
+	{"down", (*defaultsRun).down},
+	{"disconnect", func(s *defaultsRun, n *Node) {
 		n.Command(replication.Command{Kind: replication.CmdDisconnect, Peer: s.peerOf(n).ID, Stays: true})
 	}},
-	{"connect", func(s *carelessLife, _ *Node) { s.connectAll(nil) }},
-	{"link cut", func(s *carelessLife, n *Node) { s.linkOf(n, s.peerOf(n)).Cut() }},
-	{"link reset", func(s *carelessLife, n *Node) { s.linkOf(n, s.peerOf(n)).Reset() }},
-	{"link lost at one end", func(s *carelessLife, n *Node) { s.linkOf(n, s.peerOf(n)).loseAt(n) }},
-	{"network healed", func(s *carelessLife, _ *Node) { s.healAll() }},
-	{"all repaired", func(s *carelessLife, _ *Node) { s.mend() }},
-	{"node killed", func(_ *carelessLife, n *Node) { n.Kill(false) }},
-	{"power cut", func(_ *carelessLife, n *Node) { n.Kill(true) }},
-	{"slow disk", func(s *carelessLife, n *Node) { n.vols[0].disk.stick(s.dice.Between(1e6, 3*Second)) }},
-	{"detach", func(s *carelessLife, n *Node) { n.vols[s.dice.Intn(len(n.vols))].Detach(false) }},
-	{"attach", func(s *carelessLife, _ *Node) { s.attachAll() }},
+	{"connect", func(s *defaultsRun, _ *Node) { s.connectAll(nil) }},
+	{"link cut", func(s *defaultsRun, n *Node) { s.linkOf(n, s.peerOf(n)).Cut() }},
+	{"link reset", func(s *defaultsRun, n *Node) { s.linkOf(n, s.peerOf(n)).Reset() }},
+	{"link lost at one end", func(s *defaultsRun, n *Node) { s.linkOf(n, s.peerOf(n)).loseAt(n) }},
+	{"network healed", func(s *defaultsRun, _ *Node) { s.healAll() }},
+	{"all repaired", func(s *defaultsRun, _ *Node) { s.endFaults() }},
+	{"node killed", func(_ *defaultsRun, n *Node) { n.Kill(false) }},
+	{"power cut", func(_ *defaultsRun, n *Node) { n.Kill(true) }},
+	{"slow disk", func(s *defaultsRun, n *Node) { n.vols[0].disk.stick(s.dice.Between(1e6, 3*Second)) }},
+	{"detach", func(s *defaultsRun, n *Node) { n.vols[s.dice.Intn(len(n.vols))].Detach(false) }},
+	{"attach", func(s *defaultsRun, _ *Node) { s.attachAll() }},
 }
 
-// LiveWithoutOptions simulates a random run with the default options. Two of three runs are those of a pair. The others
+// RunWithoutOptions simulates a random run with the default options. Two of three runs are those of a pair. The others
 // have three or four nodes: with a record, with peers that keep none, or in a chain.
-func LiveWithoutOptions(o Options) (l Life) {
-	s := newCarelessLife(o.Seed)
+func RunWithoutOptions(o Options) (l Result) {
+	s := newDefaultsRun(o.Seed)
 	s.Log, s.quiet = o.Log, o.Log == nil
 	defer func() {
 		l.Cover, l.Time, l.IOs, l.Digest = s.Cover, s.now, s.requests, uint64(s.digest)
@@ -72,14 +72,14 @@ func LiveWithoutOptions(o Options) (l Life) {
 	s.repair()
 	for range 4 {
 		for range 10 + s.dice.Intn(30) {
-			s.look()
+			s.observe()
 		}
 		s.repair()
 	}
 	return l
 }
 
-func newCarelessLife(seed uint64) *carelessLife {
+func newDefaultsRun(seed uint64) *defaultsRun {
 	dice := &Rand{seed ^ 0xca7e1e55}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
@@ -88,7 +88,7 @@ func newCarelessLife(seed uint64) *carelessLife {
 		conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = 256, 0 // The disks are slow, so troubles meet resyncs.
 	}
 	size := []int{2, 2, 2, 2, 2, 2, 3, 3, 4}[dice.Intn(9)]
-	s := &carelessLife{Cluster: NewCluster(seed, size, conf), dice: dice}
+	s := &defaultsRun{Cluster: NewCluster(seed, size, conf), dice: dice}
 	if size == 2 {
 		return s
 	}
@@ -105,15 +105,15 @@ func newCarelessLife(seed uint64) *carelessLife {
 	return s
 }
 
-func (s *carelessLife) peerOf(n *Node) *Node {
+func (s *defaultsRun) peerOf(n *Node) *Node {
 	peers := s.peersOf(n)
 	return peers[s.dice.Intn(len(peers))]
 }
 
-// look has applications work and one trouble happen. A node that is down may be started instead.
-func (s *carelessLife) look() {
+// observe has applications work and one trouble happen. A node that is down may be started instead.
+func (s *defaultsRun) observe() {
 	s.work()
-	n, t := s.Nodes[s.dice.Intn(len(s.Nodes))], carelessTroubles[s.dice.Intn(len(carelessTroubles))]
+	n, t := s.Nodes[s.dice.Intn(len(s.Nodes))], defaultsTroubles[s.dice.Intn(len(defaultsTroubles))]
 	if n.Core != nil {
 		s.tracef("trouble: %s, n%d", t.name, n.ID)
 		s.Cover["fault "+t.name]++
@@ -125,7 +125,7 @@ func (s *carelessLife) look() {
 }
 
 // work gives each Primary some reads and writes.
-func (s *carelessLife) work() {
+func (s *defaultsRun) work() {
 	for _, n := range s.Nodes {
 		for i := s.dice.Intn(6); i > 0 && n.Core != nil && n.open() && !n.awaits(replication.CmdSecondary); i-- {
 			op := []replication.Op{replication.OpWrite, replication.OpRead}[s.dice.Intn(2)]
@@ -137,7 +137,7 @@ func (s *carelessLife) work() {
 }
 
 // promote tries a promotion. If it succeeds beside another Primary, a record must keep that Primary from writing.
-func (s *carelessLife) promote(n *Node) {
+func (s *defaultsRun) promote(n *Node) {
 	if n.Core.Primary() {
 		return
 	}
@@ -151,7 +151,7 @@ func (s *carelessLife) promote(n *Node) {
 	}
 	for _, o := range s.Nodes {
 		if o != n && o.Core != nil && o.Core.Primary() {
-			s.judgeOldPrimary(o)
+			s.checkOldPrimary(o)
 		}
 	}
 	for _, v := range n.vols {
@@ -160,8 +160,8 @@ func (s *carelessLife) promote(n *Node) {
 	}
 }
 
-// judgeOldPrimary checks that a Primary which was replaced writes nothing, and then reboots it.
-func (s *carelessLife) judgeOldPrimary(n *Node) {
+// checkOldPrimary checks that a Primary which was replaced writes nothing, and then reboots it.
+func (s *defaultsRun) checkOldPrimary(n *Node) {
 	var writes []*operation
 	for _, v := range n.vols {
 		writes = append(writes, v.Submit(replication.OpWrite, 0, unit.SectorsPerBit, true, nil))
@@ -174,7 +174,7 @@ func (s *carelessLife) judgeOldPrimary(n *Node) {
 }
 
 // down is urbdadm down. It stops at the first step that is refused, as the daemon does.
-func (s *carelessLife) down(n *Node) {
+func (s *defaultsRun) down(n *Node) {
 	steps := []replication.Command{{Kind: replication.CmdSecondary}}
 	for _, o := range s.peersOf(n) {
 		steps = append(steps, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID})
@@ -190,7 +190,7 @@ func (s *carelessLife) down(n *Node) {
 	n.Kill(s.dice.Chance(0.5))
 }
 
-func (s *carelessLife) mend() {
+func (s *defaultsRun) endFaults() {
 	s.healAll()
 	s.restartAll()
 	s.attachAll()
@@ -198,10 +198,10 @@ func (s *carelessLife) mend() {
 }
 
 // repair brings all nodes back. Their disks have to become equal without a split brain, and any node can then be promoted.
-func (s *carelessLife) repair() {
+func (s *defaultsRun) repair() {
 	s.tracef("repair")
 	s.await("equal disks", func() bool {
-		s.mend()
+		s.endFaults()
 		for _, n := range s.Nodes {
 			if n.Core.Primary() && len(n.replies) == 0 {
 				n.Command(replication.Command{Kind: replication.CmdSecondary})

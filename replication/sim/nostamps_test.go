@@ -34,7 +34,7 @@ func TestResyncWaitsForThePeerAckOfAKernel(t *testing.T) {
 		s.Run(Second)
 		s.write(nC, 1, 1)
 		s.are(state.UpToDate, nB)
-	}, clients(nC), likeKernel(nC), patientPings)
+	}, clients(nC), likeKernel(nC), longPingTimeout)
 }
 
 // A kernel counts B's ack although the connection was lost since, so B must keep that write.
@@ -46,7 +46,7 @@ func TestResyncKeepsAWriteThatIsOnItsWayFromAKernel(t *testing.T) {
 		isUndone := s.Until(7*Second, func() bool { return s.vol(nB).disk.now.data[0] != written })
 		s.expect(!isUndone, "the resync has undone the write")
 		s.ends(write, 0)
-	}, clients(nC), likeKernel(nC), slowly, patientPings)
+	}, clients(nC), likeKernel(nC), slowly, longPingTimeout)
 }
 
 // B must not repair its failed write from A before that write has reached A.
@@ -63,7 +63,7 @@ func TestFailedWriteIsRepairedWithoutStamps(t *testing.T) {
 				s.failsOneWrite(nC, 500)
 				s.Run(11 * Second)
 				s.expect(s.vol(nB).Disk() == state.Inconsistent, "B is UpToDate without the write")
-			}, clients(nC), likeKernel(kernel), slowly, patientPings, passingOn)
+			}, clients(nC), likeKernel(kernel), slowly, longPingTimeout, passingOn)
 		})
 	}
 }

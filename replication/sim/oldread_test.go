@@ -41,5 +41,5 @@ func TestBalancedReadAvoidsAFailedWrite(t *testing.T) {
 		s.ends(s.submit(nA, replication.OpRead, 0), 0)
 		s.Run(5 * Second)
 		s.link(nA, nB).Reset() // A pair repairs a failed write only over a new connection.
-	}, slowly, volatile, passingOn, patientPings, func(s *stage) { s.Conf.Disk.ReadBalancing = preferRemote })
+	}, slowly, volatile, passingOn, longPingTimeout, func(s *stage) { s.Conf.Disk.ReadBalancing = preferRemote })
 }

@@ -29,12 +29,12 @@ func TestRecord_OldVoteGivesNoSecondWriter(t *testing.T) {
 				c.alone(s)
 				s.Run(Second)
 				old := s.vol(nA).vote
-				s.mend()
+				s.endFaults()
 				c.together(s)
 				s.cut(nA, nB, nC)
 				s.primary(nB)
 				s.write(nB, 2, 1)
-				s.vol(nA).vote.sightings.data = old.sightings.data
+				s.vol(nA).vote.highWaterMarks.data = old.highWaterMarks.data
 				s.restartsWithVote(nA, old.data)
 				for range 2 {
 					s.Run(10 * Second)
@@ -43,7 +43,7 @@ func TestRecord_OldVoteGivesNoSecondWriter(t *testing.T) {
 					s.kill(nA)
 					s.start(nA)
 				}
-				s.keepsRecordDuring(s.mend)
+				s.keepsRecordDuring(s.endFaults)
 				s.secondary(nB)
 				s.primary(nA)
 				s.ends(s.submit(nA, replication.OpRead, 2), 0)
@@ -61,7 +61,7 @@ func TestRecord_HonestVoteLagsToo(t *testing.T) {
 		lagging := s.vol(nA).vote.data
 		s.kill(nC)
 		s.start(nC)
-		s.mend()
+		s.endFaults()
 		s.write(nB, 1, 1)
 		s.kill(nB)
 		s.restartsWithVote(nA, lagging)

@@ -57,7 +57,7 @@ func TestDisconnectBesideATieBreaker(t *testing.T) {
 
 // The last peer of a Primary leaves in order. Whoever begins that, and whatever the peer misses of it, the
 // peer is Outdated if the Primary goes on alone.
-func TestLeavingNodeIsOutdatedBeforeItIsExcused(t *testing.T) {
+func TestLeavingNodeIsOutdatedBeforeItIsExcluded(t *testing.T) {
 	for name, leave := range map[string]func(s *stage){
 		"the commit is lost": func(s *stage) {
 			s.cues["n0 <- n2 P_TWOPC_YES"] = s.link(nA, nC).Cut
@@ -94,7 +94,7 @@ func TestLeavingNodeIsOutdatedBeforeItIsExcused(t *testing.T) {
 }
 
 // A node that has left in order becomes UpToDate again beside a third node. It counts again from then on.
-func TestExcuseEndsWhereAThirdNodeCouldRaiseTheDisk(t *testing.T) {
+func TestExclusionEndsWhereAThirdNodeCouldRaiseTheDisk(t *testing.T) {
 	eachQuorum(t, func(t *testing.T, quorum setup) {
 		play(t, 3, func(s *stage) { // while the third node is lost
 			s.primary(nA)
@@ -125,7 +125,7 @@ func TestExcuseEndsWhereAThirdNodeCouldRaiseTheDisk(t *testing.T) {
 }
 
 // An excluded node comes back and is UpToDate at once. The Primary does not exclude it after a power loss.
-func TestExcuseIsWithdrawnBeforeTheNodeReturns(t *testing.T) {
+func TestExclusionIsWithdrawnBeforeTheNodeReturns(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.leave(nA, nB, nC)
@@ -143,7 +143,7 @@ func TestExcuseIsWithdrawnBeforeTheNodeReturns(t *testing.T) {
 }
 
 // An excluded node has made the connection, and its commit does not reach the Primary.
-func TestExcuseEndsWithAYesToAConnection(t *testing.T) {
+func TestExclusionEndsWithAYesToAConnection(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nC)
 		s.leave(nC, nA, nB)
@@ -188,7 +188,7 @@ func TestFailedPromotionRaisesNoDisk(t *testing.T) {
 
 // A client was cut off as Primary, and waits for its servers. They come back as nodes that its successor
 // has excluded, before that successor has written anything.
-func TestOldClientRaisesNoExcusedDisk(t *testing.T) {
+func TestOldClientRaisesNoExcludedDisk(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.primary(nD)
 		s.write(nD, 0, 1)

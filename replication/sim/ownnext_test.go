@@ -72,8 +72,8 @@ func TestPrimaryAttachesTheOnlyDiskOfTheNextGeneration(t *testing.T) {
 
 func needsAllCopies(s *stage) { s.Conf.Res.Quorum.Redundancy = replication.QuorumAll }
 
-func TestLifeWithADetachInTheNextGeneration(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 75248459, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+func TestRunWithADetachInTheNextGeneration(t *testing.T) {
+	if l := RunCluster(Options{Seed: 75248459, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

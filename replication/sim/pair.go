@@ -26,8 +26,8 @@ type PairConfig struct {
 	PeerDev  replication.PeerDeviceConf
 	Level    uint32 // Level is the protocol version.
 	Features uint32
-	Release  release.Level     // With 0, the nodes take each other for kernel DRBD.
-	Seen     *replication.Seen // Seen counts the decisions of the cores.
+	Release  release.Level         // With 0, the nodes take each other for kernel DRBD.
+	Seen     *replication.Coverage // Seen counts the decisions of the cores.
 
 	SlowHandlers bool // The before-resync handlers take up to 20 seconds.
 }

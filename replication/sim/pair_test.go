@@ -29,16 +29,16 @@ func run(t *testing.T, w *World, f func()) {
 	f()
 }
 
-func TestLifeOfAPair(t *testing.T) {
+func TestRunOfAPair(t *testing.T) {
 	for _, proto := range []replication.Protocol{replication.ProtocolA, replication.ProtocolB, replication.ProtocolC} {
 		conf := DefaultPair()
 		conf.Net.Protocol = proto
 		p := NewPair(1, conf)
-		run(t, p.World, func() { p.life() })
+		run(t, p.World, func() { p.exercise() })
 	}
 }
 
-func (p *Pair) life() {
+func (p *Pair) exercise() {
 	p.Up(p.A)
 	p.Up(p.B)
 	p.Wait(10*Second, "connected", func() bool {
@@ -115,7 +115,7 @@ var regressions = []struct {
 
 func TestRegressions(t *testing.T) {
 	for _, r := range regressions {
-		if fail := Live(Options{Seed: r.seed, Chapters: r.chapters, Dense: true, KeepsCaches: true}).Fail; fail != nil {
+		if fail := RunPair(Options{Seed: r.seed, Chapters: r.chapters, Dense: true, KeepsCaches: true}).Fail; fail != nil {
 			t.Errorf("seed %d (%s): %v", r.seed, r.what, fail)
 		}
 	}
@@ -126,9 +126,9 @@ var fullRegressions = []struct {
 	o    Options
 	what string
 }{
-	{Options{Seed: 31, Looks: 129, Mute: allBut(129, 69, 70, 71, 82, 88)},
+	{Options{Seed: 31, Steps: 129, Mute: allBut(129, 69, 70, 71, 82, 88)},
 		"requests kept for a peer were given up on all volumes, and only one started a generation: no resync"},
-	{Options{Seed: 122, Looks: 129, Mute: allBut(129, 90, 95, 101)},
+	{Options{Seed: 122, Steps: 129, Mute: allBut(129, 90, 95, 101)},
 		"al-extents was changed: the new activity log began to count from 0 again, after a crash the old one was taken for the newer"},
 	{Options{Seed: 100467}, "another al-extents forgot extents whose data were in a volatile cache"},
 	{Options{Seed: 6188}, "an answer to a resync before a detach was taken for one in the resync after it"},
@@ -211,15 +211,15 @@ var fullRegressions = []struct {
 	{Options{Seed: 9620002333}, "the simulator's: a Primary that had begun a generation and lost its disk refused a peer that lacked nothing"},
 	{Options{Seed: 9700000476}, "the disk of a Primary failed as a generation was written that nobody saw anything of: it was never attached again"},
 	{Options{Seed: 9700000434}, "the simulator's: a node that died as the source of a resync can't tell what it wrote alone"},
-	{Options{Seed: 59, Level: 121, Looks: 8, Mute: allBut(8, 2, 3)},
+	{Options{Seed: 59, Level: 121, Steps: 8, Mute: allBut(8, 2, 3)},
 		"a Primary that attached its disk again found split brain with what the peer had begun for it"},
-	{Options{Seed: 60, Level: 121, Looks: 28, Mute: allBut(28, 4, 6, 7, 8)},
+	{Options{Seed: 60, Level: 121, Steps: 28, Mute: allBut(28, 4, 6, 7, 8)},
 		"after a skipped initial sync the target of a resync took the generation that its source had had before"},
 	{Options{Seed: 132, Level: 121}, "a disk passed for equal to one for which the same generation had begun a second time"},
-	{Options{Seed: 200, Level: 121, Looks: 538, Mute: allBut(538, 491, 492, 504, 507, 525)},
+	{Options{Seed: 200, Level: 121, Steps: 538, Mute: allBut(538, 491, 492, 504, 507, 525)},
 		"the disk of a crashed Primary, attached beside a peer, was the source for one node, and equal for the other"},
-	{Options{Seed: 316, Level: 121, Looks: 76, Mute: allBut(76, 67)}, "a full sync ended before its source had begun"},
-	{Options{Seed: 336, Level: 121, Looks: 340, Mute: allBut(340, 319, 320, 336)},
+	{Options{Seed: 316, Level: 121, Steps: 76, Mute: allBut(76, 67)}, "a full sync ended before its source had begun"},
+	{Options{Seed: 336, Level: 121, Steps: 340, Mute: allBut(340, 319, 320, 336)},
 		"a node that was left behind waited for a source that was paused"},
 	{Options{Seed: 175, Level: 121}, "the target of a resync of equals ended it alone, and passed for equal to a source that had written since"},
 	{Options{Seed: 233, Level: 121}, "a source lost its target between two words on the end of a resync, and began no generation for what it wrote then"},
@@ -318,7 +318,7 @@ func TestBoldRegressions(t *testing.T) {
 	for _, r := range boldRegressions {
 		r.o.Dense = true
 		r.o.KeepsCaches = true
-		if l := Live(r.o); l.Fail != nil {
+		if l := RunPair(r.o); l.Fail != nil {
 			t.Errorf("seed %d (%s): %v", r.o.Seed, r.what, l.Fail)
 		}
 	}
@@ -344,7 +344,7 @@ func TestLaterPairRegressions(t *testing.T) {
 		"the simulator's: new-current-uuid pushed the peer's generation out of the history":                        {Seed: 91003358},
 		"a Primary without a disk took an Outdated disk for UpToDate, and its writes were overwritten":             {Seed: 91003113},
 	} {
-		if l := Live(o); l.Fail != nil {
+		if l := RunPair(o); l.Fail != nil {
 			t.Errorf("seed %d (%s): %v", o.Seed, what, l.Fail)
 		}
 	}
@@ -356,7 +356,7 @@ func TestFullRegressions(t *testing.T) {
 		r.o.Dense = true
 		r.o.Cautious = true // these runs were found before there were bold ones
 		r.o.KeepsCaches = true
-		if l := Live(r.o); l.Fail != nil {
+		if l := RunPair(r.o); l.Fail != nil {
 			t.Errorf("seed %d (%s): %v", r.o.Seed, r.what, l.Fail)
 		}
 	}
@@ -365,7 +365,7 @@ func TestFullRegressions(t *testing.T) {
 func TestCoverDump(t *testing.T) {
 	conf := DefaultPair()
 	p := NewPair(2, conf)
-	run(t, p.World, func() { p.life() })
+	run(t, p.World, func() { p.exercise() })
 	for k, v := range p.Cover {
 		t.Log(k, v)
 	}

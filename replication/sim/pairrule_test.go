@@ -265,7 +265,7 @@ func TestDefaultQuorum_EndOfTheRecordReleasesNoOldPrimary(t *testing.T) {
 }
 
 func TestDefaultQuorum_TwoRemainingNodesAreAPair(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.shutDown(nC)
 		for _, n := range []int{nA, nB} {
@@ -279,10 +279,10 @@ func TestDefaultQuorum_TwoRemainingNodesAreAPair(t *testing.T) {
 	}, noOptions, clients(nC))
 }
 
-func TestLivesWithoutOptions(t *testing.T) {
+func TestRunsWithoutOptions(t *testing.T) {
 	promotions := Coverage{}
 	for seed := uint64(1); seed <= 10; seed++ {
-		l := LiveWithoutOptions(Options{Seed: seed})
+		l := RunWithoutOptions(Options{Seed: seed})
 		if l.Fail != nil {
 			t.Errorf("go run ./scripts/sim -defaults -seed %d: %s", seed, l.Fail.What)
 		}

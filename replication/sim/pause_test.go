@@ -86,7 +86,7 @@ func TestPause(t *testing.T) {
 
 // A node's pause ends just as the first packet of a connection arrives that has come up during the pause.
 func TestFirstPacketDoesNotOvertakeItsConnection(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 300004340}); l.Fail != nil {
+	if l := RunCluster(Options{Seed: 300004340}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

@@ -10,8 +10,8 @@ import (
 // This file has promoters that never pause. As in drbd-reactor, each node tries to be promoted again and again while
 // it is connected to no Primary. Such attempts must not keep a cluster from becoming whole.
 
-// promotersPatience is how long a cluster may take to become whole while the promoters keep trying.
-const promotersPatience = 60 * Second
+// promotersTimeout is how long a cluster may take to become whole while the promoters keep trying.
+const promotersTimeout = 60 * Second
 
 // seesPrimary reports whether a node is connected to a peer that it takes for Primary.
 func (n *Node) seesPrimary() bool {
@@ -19,9 +19,9 @@ func (n *Node) seesPrimary() bool {
 }
 
 // runEagerPromoters calls promote several times a second for each node that could try a promotion. It returns true as
-// soon as done holds, and false after promotersPatience.
+// soon as done holds, and false after promotersTimeout.
 func (c *Cluster) runEagerPromoters(dice *Rand, promote func(*Node), done func() bool) bool {
-	for end := c.now + promotersPatience; c.now < end; {
+	for end := c.now + promotersTimeout; c.now < end; {
 		n := c.Nodes[dice.Intn(len(c.Nodes))]
 		if n.Core != nil && !n.Core.Primary() && !n.rising() && !c.resuming[n] && !n.seesPrimary() {
 			promote(n)
@@ -38,7 +38,7 @@ func (c *Cluster) runEagerPromoters(dice *Rand, promote func(*Node), done func()
 
 // healBesidePromoters ends the faults of an aimed run while the promoters keep trying. The run fails if the cluster
 // becomes whole only after the promoters have stopped. If the cluster needs an operator, repair checks that later.
-func (s *saga) healBesidePromoters() {
+func (s *clusterRun) healBesidePromoters() {
 	if s.aim == nil || s.aim.calm || !s.eager {
 		return
 	}
@@ -58,7 +58,7 @@ func (s *saga) healBesidePromoters() {
 
 // awaitsForcedDemotion reports whether n is to resume as Primary, but has been replaced. Without force-secondary it
 // waits for an operator, whether promoters run or not.
-func (s *saga) awaitsForcedDemotion(n *Node) bool {
+func (s *clusterRun) awaitsForcedDemotion(n *Node) bool {
 	if !s.resuming[n] || s.Conf.Res.ForceSecondary {
 		return false
 	}

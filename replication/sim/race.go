@@ -14,7 +14,7 @@ import (
 //
 // A race has up to four troubles. No disk stays slow for more than 100 seconds of a repair.
 
-const racesPerLife = 8
+const racesPerRun = 8
 
 // raceTroubles names the troubles of a race. A frequent one is listed several times.
 var raceTroubles = []string{
@@ -28,7 +28,7 @@ var raceOpenings = []string{"invalidate", "invalidate", "invalidate", "detach", 
 
 // equipForRaces makes resyncs slow. In half of the runs it also raises ping-timeout, so that a connection survives a
 // stall of its pings.
-func (s *saga) equipForRaces(conf *PairConfig) {
+func (s *clusterRun) equipForRaces(conf *PairConfig) {
 	conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = uint32(conf.Sectors)>>s.dice.Intn(4), 0
 	// Half of the runs have external meta data, because a write of internal meta data flushes the disk and would hide
 	// a missing flush.
@@ -39,7 +39,7 @@ func (s *saga) equipForRaces(conf *PairConfig) {
 }
 
 // race plays one race and then repairs the cluster. The cluster is whole before and afterwards.
-func (s *saga) race() {
+func (s *clusterRun) race() {
 	if len(s.inUse()) == 0 || s.dice.Chance(0.3) {
 		// The higher of two random node-ids favours the clients, which are the last nodes.
 		s.switchOver(s.Nodes[max(s.anyNode().ID, s.anyNode().ID)])
@@ -67,7 +67,7 @@ func (s *saga) race() {
 }
 
 // drawDelays returns a Disk.delay that holds up some operations of one kind, or none.
-func (s *saga) drawDelays() func(replication.Op) int64 {
+func (s *clusterRun) drawDelays() func(replication.Op) int64 {
 	kind := []replication.Op{replication.OpFlush, replication.OpFlush, replication.OpWrite, replication.OpRead}[s.dice.Intn(4)]
 	share := []float64{0, 0.1, 0.5}[s.dice.Intn(3)]
 	return func(op replication.Op) int64 {
@@ -79,7 +79,7 @@ func (s *saga) drawDelays() func(replication.Op) int64 {
 }
 
 // cutAllPower has the applications work for a while, and then takes the power from all nodes at once.
-func (s *saga) cutAllPower() {
+func (s *clusterRun) cutAllPower() {
 	for range s.dice.Intn(12) {
 		s.workBriefly()
 	}
@@ -90,7 +90,7 @@ func (s *saga) cutAllPower() {
 }
 
 // holdUpOneNode stalls either a stream or a disk for a while. It prefers a stream on which the Primary sends.
-func (s *saga) holdUpOneNode() {
+func (s *clusterRun) holdUpOneNode() {
 	from, lasts := s.anyNode(), []int64{Second / 3, 2 * Second, 4 * Second, 8 * Second}[s.dice.Intn(4)]
 	if all := s.inUse(); len(all) > 0 && s.dice.Chance(0.5) {
 		from = all[0]
@@ -104,16 +104,16 @@ func (s *saga) holdUpOneNode() {
 }
 
 // workBriefly has the applications make a few requests, and lets some time pass.
-func (s *saga) workBriefly() {
+func (s *clusterRun) workBriefly() {
 	s.applications()
 	s.Run([]int64{2e5, 2e6, 150e6, 150e6, 700e6}[s.dice.Intn(5)])
 	s.resumeAll()
 }
 
 // briefTrouble has one of the named troubles happen, and mostly repairs it at once.
-func (s *saga) briefTrouble(names []string) {
-	s.judgeAllDifferences()
-	s.judgeCurrentDisks()
+func (s *clusterRun) briefTrouble(names []string) {
+	s.checkAllDifferences()
+	s.checkCurrentDisks()
 	name := names[s.dice.Intn(len(names))]
 	s.cause(&troubles[slices.IndexFunc(troubles, func(t trouble) bool { return t.name == name })], s.anyNode())
 	s.workBriefly()

@@ -30,7 +30,7 @@ func (s *stage) crawls(n int) {
 
 // Applications keep about half of their commits while a slow disk writes the zeroes of a discard, also if it is a peer's.
 func TestRangesGiveWay(t *testing.T) {
-	playUnmended(t, 2, func(s *stage) {
+	playWithoutRecovery(t, 2, func(s *stage) {
 		s.primary(nA)
 		s.crawls(nB)
 		a := s.runs(nA, 0, "wwf")
@@ -49,7 +49,7 @@ func TestRangesGiveWay(t *testing.T) {
 
 // Where the size of a range does not matter, the turns double, also if the link alone takes longer than a turn should.
 func TestRangesGrowTheirTurns(t *testing.T) {
-	playUnmended(t, 2, func(s *stage) {
+	playWithoutRecovery(t, 2, func(s *stage) {
 		s.primary(nA)
 		hardware{150 * millisecond, millisecond, millisecond}.use(s)
 		a := s.runs(nA, 0, "w")
@@ -86,7 +86,7 @@ func TestRangesMeetFaults(t *testing.T) {
 
 // A request that came shortly before, as when mkfs looks for a signature, keeps the turns short but causes no pauses.
 func TestRangesPauseOnlyForWhoIsThere(t *testing.T) {
-	playUnmended(t, 2, func(s *stage) {
+	playWithoutRecovery(t, 2, func(s *stage) {
 		s.primary(nA)
 		s.crawls(nA)
 		s.write(nA, 0, 1)

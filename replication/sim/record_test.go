@@ -112,7 +112,7 @@ func TestRecord_PrimaryAwaitsDiskBesideTieBreaker(t *testing.T) {
 			s.cantWrite(nA)
 			if diskReturns {
 				s.start(nB)
-				s.mend()
+				s.endFaults()
 			} else {
 				s.Run(4 * Second)
 			}
@@ -143,7 +143,7 @@ func TestRecord_VotersComeBackWithoutAPrimary(t *testing.T) {
 		s.leave(nB, nA)
 		s.write(nA, 0, 1)
 		s.secondary(nA)
-		s.mend()
+		s.endFaults()
 		s.kill(nA)
 		s.Run(5 * Second)
 		s.use(nB, 1, 1)
@@ -242,7 +242,7 @@ func TestRecord_ForcedPromotionGoesOn(t *testing.T) {
 		s.expect(r.Code == state.SSNoQuorum && strings.Contains(r.Text, "node-id 0, this node and node-id 2, and has only those of this node"), "the refusal is %d %q", r.Code, r.Text)
 		s.do(nB, byForce)
 		s.write(nB, 1, 1)
-		s.mend()
+		s.endFaults()
 		s.promises(replication.PromiseRecord, nA, nB, nC)
 	}, majority)
 }

@@ -93,7 +93,7 @@ func TestRecord_OutlastsItsLastCurrentDisk(t *testing.T) {
 		"it alone is set back to a snapshot": func(s *stage, before images) { s.Nodes[nA].restore(before); s.start(nA) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			playUnmended(t, 3, func(s *stage) {
+			playWithoutRecovery(t, 3, func(s *stage) {
 				before := s.onlyAHasTheLastWrite()
 				s.keepsRecordDuring(func() { takeAway(s, before) })
 				s.servesNothing()
@@ -133,7 +133,7 @@ func (s *stage) twoSnapshots() (older, newer [3]images) {
 		}
 		s.kill(nC) // The next write begins a generation.
 		s.start(nC)
-		s.mend()
+		s.endFaults()
 	}
 	s.use(nA, 1, 1)
 	s.Run(Second)
@@ -157,7 +157,7 @@ func TestRecord_BeginsAnewWhenAllDisksWereSetBack(t *testing.T) {
 	} {
 		for _, layout := range []setup{clients(), clients(nC)} {
 			t.Run(name, func(t *testing.T) {
-				playUnmended(t, 3, func(s *stage) {
+				playWithoutRecovery(t, 3, func(s *stage) {
 					_, snapshots := s.twoSnapshots()
 					for i, n := range s.Nodes {
 						setBack(n, snapshots[i])
@@ -181,7 +181,7 @@ func TestRecord_StaysIfTheDisksWereNotAllSetBackAlike(t *testing.T) {
 		"one has become a client":   func(s *stage, _, _ [3]images) { s.clients |= nodes.Of(nA) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			playUnmended(t, 3, func(s *stage) {
+			playWithoutRecovery(t, 3, func(s *stage) {
 				older, newer := s.twoSnapshots()
 				s.Nodes[nB].restore(newer[nB])
 				s.Nodes[nC].restore(newer[nC])
@@ -219,7 +219,7 @@ func TestRecord_LeftOverVoteIsDropped(t *testing.T) {
 
 // Two of three votes are lost, and so is the disk that they had given the last write to. B cannot know of that write.
 func TestRecord_OutlastsLostVotes(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		s.use(nA, 0, 1)
 		s.kill(nB)
 		s.Run(5 * Second)
@@ -260,7 +260,7 @@ func TestRecord_OneOfTwoVotesIsLost(t *testing.T) {
 
 // adjust removes a disk and the tie-breaker at once. Only the administrator's own forget-peer ends the record.
 func TestRecord_OutlastsTheForgetPeerOfAdjust(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		s.use(nA, 0, 1)
 		s.cut(nB, nA, nC)
 		s.Run(5 * Second)
@@ -294,7 +294,7 @@ func TestRecord_OnlyAHandlerFences(t *testing.T) {
 // B has left in order, and does not know of the later write. It sees no better disk when its peers are taken for
 // clients, but without most voters that proves nothing.
 func TestRecord_OutdatedDiskNeedsProof(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.write(nA, 0, 1)
 		s.leave(nB, nC, nA)
@@ -314,7 +314,7 @@ func TestRecord_OutdatedDiskNeedsProof(t *testing.T) {
 
 // A fence handler has let A go on alone. The others still have the record, and take A out of their configuration.
 func TestRecord_FencedDisksStayOutdated(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.write(nA, 0, 1)
 		s.Nodes[nA].Fence = func() int32 {

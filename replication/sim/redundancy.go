@@ -5,10 +5,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// judgeRedundancy checks a node that has just gained quorum under "quorum-minimum-redundancy majority". Most of the disks
+// checkRedundancy checks a node that has just gained quorum under "quorum-minimum-redundancy majority". Most of the disks
 // that it reaches have to be UpToDate. Tie-breakers, far sites, growth and a change of the options each have rules of
 // their own, and are left out.
-func (s *saga) judgeRedundancy(n *Node, t *replication.Transition) {
+func (s *clusterRun) checkRedundancy(n *Node, t *replication.Transition) {
 	hasOwnRules := s.clients != 0 || s.far != 0 || s.Conf.Disk.DiskSize != 0 || s.awaitsRecord
 	if t.Kind != replication.StQuorum || t.To == 0 || s.Conf.Res.Quorum.Redundancy != replication.QuorumMajority || hasOwnRules {
 		return

@@ -37,26 +37,26 @@ func (t *truths) splitReported(n *Node, h replication.Handler) {
 
 // mayBothHaveOwnData reports whether only an operator can choose between the data of the nodes. It also returns true
 // while a node is dead, because the other reasons cannot be checked then.
-func (x *schism) mayBothHaveOwnData(v *Volume) bool {
+func (x *divergedOracles) mayBothHaveOwnData(v *Volume) bool {
 	return v.n.Core == nil || v.other().n.Core == nil || x.ruled == [2]bool{true, true} || x.wrote(v.num, 0) && x.wrote(v.num, 1)
 }
 
 // mayBeSplit reports whether the nodes have a reason to find a split brain in the volume.
-func (x *schism) mayBeSplit(v *Volume) bool {
+func (x *divergedOracles) mayBeSplit(v *Volume) bool {
 	return x.mayBothHaveOwnData(v) || x.unfinished(v) || x.unfinished(v.other()) || x.forgotItsDefeat(v) || x.forgotItsDefeat(v.other())
 }
 
 // mayLackShownData reports whether the node of v has a reason to doubt that its peer has what applications saw. The
 // peer may have no good disk with all answered writes. Or the node began a generation alone, and has no disk to prove
 // that it answered no write in that generation. DRBD refuses then too.
-func (x *schism) mayLackShownData(v *Volume) bool {
+func (x *divergedOracles) mayLackShownData(v *Volume) bool {
 	return x.mayBothHaveOwnData(v) || !v.other().complete() || x.began[v.n.ID] && v.Disk() < state.Inconsistent ||
 		v.lostDiskInAResync84() || v.missedItsGeneration84()
 }
 
 // forgotItsDefeat tells whether a disk still has the generation with which it lost the last split brain. It was
 // detached before it had stored the decision, so that split brain is reported again.
-func (x *schism) forgotItsDefeat(v *Volume) bool {
+func (x *divergedOracles) forgotItsDefeat(v *Volume) bool {
 	f, err := mdfile.Open(v.place)
 	return err == nil && x.defeated[v.n.ID] != 0 && uuid.Same(f.Super.CurrentUUID, x.defeated[v.n.ID])
 }
@@ -83,14 +83,14 @@ func (v *Volume) missedItsGeneration84() bool {
 
 // unfinished reports whether v is the source of an unfinished resync, and has died or has lost its disk. The meta
 // data of such a source mark the writes that were in flight in the same way as writes that it answered alone.
-func (x *schism) unfinished(v *Volume) bool {
+func (x *divergedOracles) unfinished(v *Volume) bool {
 	_, p := v.status()
-	return p.BitmapUUID != 0 && x.sourcing[v.n.ID] && (v.n.life != x.lives[v.n.ID] || x.cutShort[v.n.ID])
+	return p.BitmapUUID != 0 && x.sourcing[v.n.ID] && (v.n.incarnation != x.runs[v.n.ID] || x.cutShort[v.n.ID])
 }
 
 // noteGoodPeer is called when the node of v sees its peer's disk become UpToDate. A resync from v has succeeded if the
 // node has dropped its bitmap UUID by then.
-func (x *schism) noteGoodPeer(v *Volume) {
+func (x *divergedOracles) noteGoodPeer(v *Volume) {
 	if _, p := v.status(); p.BitmapUUID == 0 && v.Disk() == state.UpToDate {
 		x.sourcing[v.n.ID] = false
 	}
@@ -98,7 +98,7 @@ func (x *schism) noteGoodPeer(v *Volume) {
 
 // wrote reports whether the oracle of node has an acknowledged write, begun after the nodes parted, that the other
 // node's oracle does not have as acknowledged.
-func (x *schism) wrote(vol uint16, node uint8) bool {
+func (x *divergedOracles) wrote(vol uint16, node uint8) bool {
 	other := x.of[1-node].vols[vol]
 	for s, l := range x.of[node].vols[vol].all {
 		for i := range l {

@@ -15,7 +15,7 @@ func (s *Story) repair() {
 	for _, n := range s.Nodes {
 		n.listen()
 	}
-	s.mendDisks()
+	s.endDiskErrors()
 	for _, v := range s.A.vols {
 		if _, grown := s.sizes[v.num]; grown {
 			s.adjust(v.num)
@@ -82,7 +82,7 @@ func (s *Story) giveUpPrimary() {
 // has one of two causes. A failed write of the meta data may have left a generation in which nothing was answered.
 // Or the disk was lost as the source of a resync, which its meta data therefore call unfinished.
 func (v *Volume) seemsToHaveOwnWrites() bool {
-	return v.metaFailed && v.forgotten || v.lostAsSource && v.lostInLife != v.n.life
+	return v.metaFailed && v.forgotten || v.lostAsSource && v.lostInRun != v.n.incarnation
 }
 
 // invalidateRefusedDisk invalidates, after a split brain, a disk for which seemsToHaveOwnWrites holds. It does so if

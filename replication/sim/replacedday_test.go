@@ -71,8 +71,8 @@ func TestDiskOfDayZeroLacksAnAnsweredWriteOfItsPredecessor(t *testing.T) {
 	}, majority, provisioned(nA, nB, nC, nD, nE), func(s *stage) { s.Conf.Slots = 5 })
 }
 
-func TestLifeWithADiskOfDayZeroBehindItsPredecessor(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 98107571, Skewed: true}); l.Fail != nil {
+func TestRunWithADiskOfDayZeroBehindItsPredecessor(t *testing.T) {
+	if l := RunCluster(Options{Seed: 98107571, Skewed: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }

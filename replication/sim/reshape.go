@@ -14,7 +14,7 @@ import (
 // one-off jobs do not wait for the cluster to become whole, so the next trouble may hit a change that is still in progress.
 
 // toggleDisk makes a client of a node that has a disk, or gives a client a disk. At least two disks stay.
-func (s *saga) toggleDisk(n *Node) {
+func (s *clusterRun) toggleDisk(n *Node) {
 	switch disks := len(s.Nodes) - mathbits.OnesCount32(uint32(s.clients)); {
 	case n.Core == nil || s.resuming[n] || n.paused > s.now || n.lacksVolume:
 		return
@@ -35,7 +35,7 @@ func (s *saga) toggleDisk(n *Node) {
 	}
 }
 
-func (s *saga) takeDisk(n *Node) {
+func (s *clusterRun) takeDisk(n *Node) {
 	for _, v := range n.vols {
 		if r := s.Try(n, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num), Client: true}); !r.OK() || v.attached {
 			return
@@ -47,7 +47,7 @@ func (s *saga) takeDisk(n *Node) {
 }
 
 // giveDisk attaches new disks to a client, or those that it had before.
-func (s *saga) giveDisk(n *Node) {
+func (s *clusterRun) giveDisk(n *Node) {
 	s.Cover["a client gets a disk"]++
 	s.enlargeLikeOthers(n)
 	isForgotten := s.aim != nil && s.aim.hasFilledHistory // No node keeps the generation of a client's former disk.
@@ -63,7 +63,7 @@ func (s *saga) giveDisk(n *Node) {
 
 // tellWhetherClient tells all running peers of n, through their options, whether n is a client. Peers that are down get
 // the option when they start.
-func (s *saga) tellWhetherClient(n *Node) {
+func (s *clusterRun) tellWhetherClient(n *Node) {
 	conf := s.Conf.PeerDev
 	conf.Client = s.client(n)
 	for _, o := range s.peersOf(n) {
@@ -74,7 +74,7 @@ func (s *saga) tellWhetherClient(n *Node) {
 }
 
 // replaceNode has all nodes remove and forget n. A new machine without data and votes then takes its node-id.
-func (s *saga) replaceNode(n *Node) {
+func (s *clusterRun) replaceNode(n *Node) {
 	if len(s.Nodes) < 3 || !s.spare(n) || slices.Contains(s.inUse(), n) || !s.mayLoseVote(n) || !s.outvoted(n) {
 		return
 	}
@@ -101,7 +101,7 @@ func (s *saga) replaceNode(n *Node) {
 
 // outvoted reports whether the other voters are a majority without n, in every vote that is stored. It is false
 // while a vote is being written, because the voters may be changing.
-func (s *saga) outvoted(n *Node) bool {
+func (s *clusterRun) outvoted(n *Node) bool {
 	needsNode := func(v *Volume) bool {
 		vote, err := record.DecodeVote(v.vote.data)
 		voters := vote.Record.Voters
@@ -112,19 +112,19 @@ func (s *saga) outvoted(n *Node) bool {
 
 // remakeVolume has a Secondary remove a volume, and make it anew later, as adjust does when the minor has changed.
 // Under a record other troubles happen meanwhile, so nodes with different volumes connect.
-func (s *saga) remakeVolume(n *Node) {
-	v, life := n.vols[s.dice.Intn(len(n.vols))], n.life
+func (s *clusterRun) remakeVolume(n *Node) {
+	v, incarnation := n.vols[s.dice.Intn(len(n.vols))], n.incarnation
 	if n.Core == nil || slices.Contains(s.inUse(), n) || n.lacksVolume || !s.promised && !s.spare(n) {
 		return
 	}
 	s.Try(n, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num), Client: s.client(n)})
-	if n.life != life || v.attached || !s.Try(n, replication.Command{Kind: replication.CmdDelVolume, Vol: int(v.num)}).OK() {
+	if n.incarnation != incarnation || v.attached || !s.Try(n, replication.Command{Kind: replication.CmdDelVolume, Vol: int(v.num)}).OK() {
 		return
 	}
 	s.Cover["a volume made anew"]++
 	n.lacksVolume = true
 	s.after(s.dice.Between(0, 1e6<<s.dice.Intn(15)), func() {
-		if n.life == life {
+		if n.incarnation == incarnation {
 			s.addVolume(v)
 		}
 	})
@@ -134,8 +134,8 @@ func (s *saga) remakeVolume(n *Node) {
 }
 
 // addVolume configures a volume that a running node does not have, and attaches its disk.
-func (s *saga) addVolume(v *Volume) {
-	n, life := v.n, v.n.life
+func (s *clusterRun) addVolume(v *Volume) {
+	n, incarnation := v.n, v.n.incarnation
 	made := n.Command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.num), Client: s.client(n), Vote: v.vote.data})
 	n.onSuccess(made, func() {
 		for _, o := range s.peersOf(n) {
@@ -143,7 +143,7 @@ func (s *saga) addVolume(v *Volume) {
 			conf.Client = s.client(o)
 			n.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: o.ID, Vol: int(v.num), PeerDev: &conf})
 		}
-		if n.lacksVolume = false; n.life == life && !s.client(n) {
+		if n.lacksVolume = false; n.incarnation == incarnation && !s.client(n) {
 			v.Attach(s.Conf.Disk)
 		}
 	})
@@ -151,7 +151,7 @@ func (s *saga) addVolume(v *Volume) {
 
 // renewRecord switches quorum off in a whole cluster, which ends the record, and then on again. The next troubles
 // happen while the new record is being made. The run is checked by DRBD's promise until the next repair.
-func (s *saga) renewRecord(n *Node) {
+func (s *clusterRun) renewRecord(n *Node) {
 	if !s.promised || !s.spare(n) || s.Conf.Net.TwoPrimaries || s.lostVote.node != nil || len(s.inUse()) > 1 {
 		return
 	}
@@ -177,22 +177,22 @@ func (s *saga) renewRecord(n *Node) {
 
 // hasLostGeneration reports whether a whole cluster has begun a generation that is on no disk. Only the record of that
 // time knows of it, so the next generation of another record would count as a fork.
-func (s *saga) hasLostGeneration() bool {
-	hasLostChild := func(v *Volume) bool { return v.gen() != 0 && s.descent.hasChild(v.gen()) }
+func (s *clusterRun) hasLostGeneration() bool {
+	hasLostChild := func(v *Volume) bool { return v.gen() != 0 && s.ancestry.hasChild(v.gen()) }
 	return slices.ContainsFunc(s.Nodes, func(o *Node) bool { return slices.ContainsFunc(o.vols, hasLostChild) })
 }
 
 // resumePromise goes back to the checks of a record after one has ended, unless something has happened meanwhile
 // that only DRBD's promise allows.
-func (s *saga) resumePromise() {
-	if s.awaitsRecord && !s.descent.everForked() && !s.hasLostGeneration() {
+func (s *clusterRun) resumePromise() {
+	if s.awaitsRecord && !s.ancestry.everForked() && !s.hasLostGeneration() {
 		s.awaitsRecord = false
 		s.awaitRecord()
 	}
 }
 
 // beginGeneration gives new-current-uuid under a record, where it must do no harm on any node.
-func (s *saga) beginGeneration(n *Node) {
+func (s *clusterRun) beginGeneration(n *Node) {
 	if v := n.vols[s.dice.Intn(len(n.vols))]; n.Core != nil && s.promised && !s.missesRecord(v) && n.paused <= s.now {
 		n.Command(replication.Command{Kind: replication.CmdNewCurrentUUID, Vol: int(v.num)})
 	}

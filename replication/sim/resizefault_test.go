@@ -58,7 +58,7 @@ func (s *stage) resizeWithFault(primary, victim int, fault func(s *stage, n int)
 			s.Try(n, resizeTo(to))
 		}
 	}
-	s.mend()
+	s.endFaults()
 	s.resize(nA, to, false)
 }
 
@@ -127,7 +127,7 @@ func TestServerGivesWayInANewGeneration(t *testing.T) {
 					begin(s)
 					s.Run(60 * Second)
 					s.are(state.UpToDate, nA, nB)
-					s.mend()
+					s.endFaults()
 					s.resize(nA, 2*allSectors, false)
 				}, roomy, c.clients)
 			})

@@ -161,7 +161,7 @@ func TestResumeStrayed(t *testing.T) {
 		b.disk.Min, b.disk.Max = 50e3, 50e3
 		w := a.Submit(replication.OpWrite, 8, 8, true, nil)
 		p.Wait(10*Second, "a write", func() bool { return w.Done })
-		if _, is, _ := p.A.Core.Shown(0); w.Errno != 0 || !is.Strayed {
+		if _, is, _ := p.A.Core.Shown(0); w.Errno != 0 || !is.DiskLacksWrites {
 			p.failf("a write that only the peer has: errno %d, shown %+v", w.Errno, is)
 		}
 		p.A.KillEngine()

@@ -34,7 +34,7 @@ func TestResyncUndoesAWriteOfALostConnection(t *testing.T) {
 		s.link(nB, nC).Reset()
 		s.ends(write, 0)
 		s.are(state.UpToDate, nB)
-	}, majority, clients(nC), slowly, patientPings)
+	}, majority, clients(nC), slowly, longPingTimeout)
 }
 
 // A single pass undoes the write on B, and the Primary has not noticed yet that B has lost it.
@@ -46,7 +46,7 @@ func TestSinglePassUndoesAWriteOfALostPrimary(t *testing.T) {
 		s.Run(Second)
 		s.heal(nB, nC)
 		s.are(state.UpToDate, nB)
-	}, majority, clients(nC), slowly, patientPings)
+	}, majority, clients(nC), slowly, longPingTimeout)
 }
 
 // writesWithLatePeerAck has the client C write block 500. B hears only eight seconds later who has that write.
@@ -69,7 +69,7 @@ func TestLatePeerAckClearsNoBitOfANewDisk(t *testing.T) {
 		s.vol(nB).vote.data = vote
 		s.attachAll()
 		s.are(state.UpToDate, nB)
-	}, majority, clients(nC), slowly, patientPings)
+	}, majority, clients(nC), slowly, longPingTimeout)
 }
 
 // failsOneWrite has a Primary write a block that B's disk fails.
@@ -89,7 +89,7 @@ func TestLatePeerAckClearsNoBitOfALaterFailedWrite(t *testing.T) {
 		s.Run(Second / 20) // The resync writes nothing between two of its ticks.
 		s.failsOneWrite(nC, 500)
 		s.are(state.UpToDate, nB)
-	}, clients(nC), slowly, patientPings, passingOn)
+	}, clients(nC), slowly, longPingTimeout, passingOn)
 }
 
 // B fails a write while it is apart from A, and the two meet before that write has reached A. The Primary dies before
@@ -112,7 +112,7 @@ func TestDiskThatHasFailedAWriteDoesNotPassForEqual(t *testing.T) {
 				s.heal(nA, nB)
 				s.until("n0 <- n2 P_DATA", func() {})
 				s.kill(nC)
-			}, majority, clients(nC), slowly, patientPings, passingOn)
+			}, majority, clients(nC), slowly, longPingTimeout, passingOn)
 		})
 	}
 }
@@ -193,7 +193,7 @@ func TestFlushFailsAfterAFormerTargetHasLostItsCache(t *testing.T) {
 		s.are(state.UpToDate, nB)
 		s.ends(s.vol(nC).Submit(replication.OpFlush, 0, 0, false, nil), errIO)
 		s.secondary(nC)
-	}, clients(nC), suspending, slowly, patientPings, volatile)
+	}, clients(nC), suspending, slowly, longPingTimeout, volatile)
 }
 
 func byChecksums(s *stage) { s.Conf.Net.CsumsAlg, s.Conf.Disk.RSDiscardGran = "sha1", 0 }
@@ -208,7 +208,7 @@ func TestLateEqualChecksumClearsNoBitOfAFailedWrite(t *testing.T) {
 		s.Run(Second / 20)
 		s.failsOneWrite(nA, 0)
 		s.Run(30 * Second)
-	}, slowly, byChecksums, patientPings, passingOn)
+	}, slowly, byChecksums, longPingTimeout, passingOn)
 }
 
 // B's former disk has acknowledged a write. That ack arrives while A stores the bits of a full resync to the new one.
@@ -225,7 +225,7 @@ func TestLateAckClearsNoBitOfAnOffer(t *testing.T) {
 		s.Nodes[nB].provision(firstDay)
 		s.vol(nB).Attach(s.Conf.Disk)
 		s.until("n0 repl v0 c0: Established -> WFBitMapS", func() { s.vol(nA).disk.stick(4 * Second) })
-	}, provisioned(nA, nB, nC), slowly, patientPings, func(s *stage) { s.Conf.Slots, s.Conf.PeerDev.ResyncWithoutReplication = 2, false })
+	}, provisioned(nA, nB, nC), slowly, longPingTimeout, func(s *stage) { s.Conf.Slots, s.Conf.PeerDev.ResyncWithoutReplication = 2, false })
 }
 
 // C is synchronised from B, which has failed a write that A has. C must not pass for equal to A.
@@ -246,7 +246,7 @@ func TestResyncDoesNotPassOnTheCountOfAFailedWrite(t *testing.T) {
 		s.heal(nA, nC)
 		s.Run(30 * Second)
 		s.expect(slices.Equal(s.vol(nA).disk.now.data, s.vol(nC).disk.now.data), "two UpToDate disks differ")
-	}, clients(nD), patientPings, passingOn)
+	}, clients(nD), longPingTimeout, passingOn)
 }
 
 // Each disk has failed a write while it could not see the other. Only one of them may give up its data.
@@ -275,7 +275,7 @@ func TestLateAckClearsNoBitOfTheTargetsOwnWrite(t *testing.T) {
 		s.write(nA, 0, 1)
 		s.Run(10 * Second)
 		s.secondary(nA)
-	}, slowly, patientPings)
+	}, slowly, longPingTimeout)
 }
 
 // B misses a write of the client C, and joins the second Primary A as equal. The write reaches A only after A's
@@ -299,11 +299,11 @@ func TestFailedWriteArrivesAfterTheSecondPrimaryIsDemoted(t *testing.T) {
 		s.expect(!late.Done, "the write has ended before the demotion")
 		s.ends(late, errIO)
 		s.await("C's demotion", func() bool { return deposed.Done })
-	}, suspending, clients(nC), twoPrimaries, patientPings)
+	}, suspending, clients(nC), twoPrimaries, longPingTimeout)
 }
 
-func TestLifeWithAFailedWriteAfterADemotion(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 73500, Races: true}); l.Fail != nil {
+func TestRunWithAFailedWriteAfterADemotion(t *testing.T) {
+	if l := RunCluster(Options{Seed: 73500, Races: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
@@ -323,7 +323,7 @@ func TestSlowBlockOfAnEarlierResyncClearsNoBit(t *testing.T) {
 		s.write(nA, 0, 1)
 		s.are(state.UpToDate, nA, nB)
 		s.expect(slices.Equal(s.vol(nA).disk.now.data, s.vol(nB).disk.now.data), "two UpToDate disks differ")
-	}, patientPings)
+	}, longPingTimeout)
 }
 
 // B has its disk back before the suspended Primary hears that B has refused a write.
@@ -346,8 +346,8 @@ func TestLateRefusalReachesASuspendedPrimary(t *testing.T) {
 		s.are(state.UpToDate, nA, nB)
 		s.expect(slices.Equal(s.vol(nA).disk.now.data, s.vol(nB).disk.now.data), "two UpToDate disks differ")
 	}
-	t.Run("protocol A", func(t *testing.T) { play(t, 2, story, async, patientPings) })
-	t.Run("protocol C", func(t *testing.T) { play(t, 2, story, patientPings) })
+	t.Run("protocol A", func(t *testing.T) { play(t, 2, story, async, longPingTimeout) })
+	t.Run("protocol C", func(t *testing.T) { play(t, 2, story, longPingTimeout) })
 }
 
 // B's checksum of a zeroed block arrives after B has got data for that block, and has missed its second zeroing.
@@ -362,5 +362,5 @@ func TestOldChecksumClearsNoBitOfAMissedWrite(t *testing.T) {
 		s.do(nB, command{Kind: replication.CmdDetach, Force: true})
 		s.ends(s.submit(nA, replication.OpWriteZeroes, 70), 0)
 		s.Run(10 * Second)
-	}, slowly, byChecksums, patientPings)
+	}, slowly, byChecksums, longPingTimeout)
 }

@@ -16,7 +16,7 @@ import (
 type Options struct {
 	Seed     uint64
 	Chapters int    // The number of chapters. 0 means a full run: all faults, at least FullTime and FullIOs.
-	Looks    int    // A full run ends after this many steps. 0 means no limit.
+	Steps    int    // A full run ends after this many steps. 0 means no limit.
 	Mute     []int  // Nothing happens at these steps of a full run.
 	Level    uint32 // The protocol level that the nodes speak. 0 means 101.
 	Cautious bool   // A pair's full run is never bold, whatever its seed (see venture.go).
@@ -53,8 +53,8 @@ type Options struct {
 
 	// Sick gives a cluster with a record only faults that stay, and asks the healthy nodes for progress meanwhile.
 	Sick bool
-	// Rot gives a cluster's disks bad sectors and silent corruption, and has scrubs meet all other troubles.
-	Rot bool
+	// Corruption gives a cluster's disks bad sectors and silent corruption, and has scrubs meet all other troubles.
+	Corruption bool
 	// Checksums has most disks keep checksums, and lets every read meet corruption. A cluster's run then has all of
 	// Corruption too.
 	Checksums bool
@@ -75,11 +75,11 @@ const (
 
 func (o *Options) full() bool { return o.Chapters == 0 }
 
-// Life is the result of a simulated run.
-type Life struct {
+// Result is the result of a simulated run.
+type Result struct {
 	Cover Coverage
 	Fail  *Failure // Fail is nil if all checks passed.
-	Looks int
+	Steps int
 	Time  int64 // The simulated duration, in ns.
 	IOs   int
 
@@ -91,14 +91,14 @@ type Life struct {
 type Story struct {
 	*Pair
 	Options
-	dice   *Rand        // The generator that chooses what happens next.
-	look   int          // The number of steps so far (see Options).
-	muted  map[int]bool // The looks at which nothing happens.
-	seen   *replication.Seen
-	load   float64 // The probability that applications submit a request when they have the chance.
-	solo   [2]bool // By node: the node has all the data, so it may be promoted without its peer.
-	errors bool    // Disks may fail.
-	late   bool    // Disks may open late (see late.go).
+	dice      *Rand        // The generator that chooses what happens next.
+	stepCount int          // The number of steps so far (see Options).
+	muted     map[int]bool // The looks at which nothing happens.
+	seen      *replication.Coverage
+	load      float64 // The probability that applications submit a request when they have the chance.
+	solo      [2]bool // By node: the node has all the data, so it may be promoted without its peer.
+	errors    bool    // Disks may fail.
+	late      bool    // Disks may open late (see late.go).
 
 	bold          bool // The run has the riskier commands and faults of venture.go.
 	fencingBroken bool // The fence-peer handlers fail.
@@ -107,12 +107,12 @@ type Story struct {
 // Simulate simulates a pair's run from a seed, with the given number of chapters. After each chapter the pair is repaired,
 // and its disks have to become equal. Simulate returns the coverage and the failure, which is nil if all checks passed.
 func Simulate(seed uint64, chapters int, log func(string)) (Coverage, *Failure) {
-	l := Live(Options{Seed: seed, Chapters: chapters, Log: log})
+	l := RunPair(Options{Seed: seed, Chapters: chapters, Log: log})
 	return l.Cover, l.Fail
 }
 
-// Live simulates the run of a pair that o selects, and returns the result.
-func Live(o Options) (l Life) {
+// RunPair simulates the run of a pair that o selects, and returns the result.
+func RunPair(o Options) (l Result) {
 	s := newStory(o)
 	if o.Checksums {
 		s.keepSums(o.Seed)
@@ -124,7 +124,7 @@ func Live(o Options) (l Life) {
 	s.World.losses = lossesOf(o)
 	s.World.quiet = o.Log == nil && o.full()
 	defer func() {
-		l.Cover, l.Looks, l.Time, l.IOs, l.Digest = s.Cover, s.look, s.now, s.requests, uint64(s.digest)
+		l.Cover, l.Steps, l.Time, l.IOs, l.Digest = s.Cover, s.stepCount, s.now, s.requests, uint64(s.digest)
 		s.seen.Each(func(name string, n int) { l.Cover[name] += n })
 		switch r := recover().(type) {
 		case nil:
@@ -159,8 +159,8 @@ func (s *Story) goesOn(chapter int) bool {
 	if !s.full() {
 		return chapter < s.Chapters
 	}
-	if s.Looks > 0 {
-		return s.look < s.Looks
+	if s.Steps > 0 {
+		return s.stepCount < s.Steps
 	}
 	return s.now < FullTime || s.requests < FullIOs
 }

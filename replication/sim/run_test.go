@@ -3,11 +3,11 @@ package sim
 import "testing"
 
 // How many runs can be lived decides how rare a defect can be found.
-func BenchmarkLife(b *testing.B) {
-	for name, live := range map[string]func(Options) Life{"pair": Live, "cluster": LiveCluster} {
+func BenchmarkRun(b *testing.B) {
+	for name, run := range map[string]func(Options) Result{"pair": RunPair, "cluster": RunCluster} {
 		b.Run(name, func(b *testing.B) {
 			for seed := uint64(1); b.Loop(); seed++ {
-				if l := live(Options{Seed: seed}); l.Fail != nil {
+				if l := run(Options{Seed: seed}); l.Fail != nil {
 					b.Fatalf("seed %d: %s", seed, l.Fail.What)
 				}
 			}
@@ -49,7 +49,7 @@ func TestClusterRegressions(t *testing.T) {
 		31002374: "a write was answered by the ack of a disk that the new generation had left behind",
 		32002446: "an Outdated server was not raised for a client whose engine had been replaced",
 	} {
-		if l := LiveCluster(Options{Seed: seed, Dense: true, OnlyFullDisks: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Dense: true, OnlyFullDisks: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
 		}
 	}
@@ -62,7 +62,7 @@ func TestLatestClusterRegressions(t *testing.T) {
 		88135695: "a node was promoted while it connected to a replaced Primary, which then gave the connection up",
 		88139556: "a Primary was demoted while it attached its disk, which then kept the stamp of a peer's data",
 	} {
-		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
 		}
 	}
@@ -85,7 +85,7 @@ func TestLaterClusterRegressions(t *testing.T) {
 		72008098: "two Primaries met again, and one answered a write that had never reached the other",
 		75008408: "two of four voters were leaving, and records dropped and added one of them without end",
 	} {
-		if l := LiveCluster(Options{Seed: seed, OnlyFullDisks: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, OnlyFullDisks: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
 		}
 	}

@@ -77,7 +77,7 @@ func TestScenario_diskless_primary_lost_peer_same_uuid(t *testing.T) {
 		s.heal(nD, nA, nB)
 		s.use(nD, 1, 2)
 		s.expect(s.vol(nA).gen() != s.vol(nC).gen(), "no generation was begun")
-		s.gets(nC, 2, s.mend)
+		s.gets(nC, 2, s.endFaults)
 	}, clients(nD))
 }
 
@@ -106,7 +106,7 @@ func TestScenario_diskless_primary_split_brain(t *testing.T) {
 func TestScenario_diskless_primary_uuid_bump(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.do(nA, command{Kind: replication.CmdNewCurrentUUID, ClearBitmap: true})
-		s.mend()
+		s.endFaults()
 		s.beginsOneGeneration(nB)
 	}, clients(nB), unused)
 }
@@ -147,7 +147,7 @@ func TestScenario_uuid_disconnect_resync(t *testing.T) {
 			s.do(nB, command{Kind: replication.CmdDisconnect, Peer: nC, Force: force})
 			s.write(nC, 1, 2)
 			s.expect(s.vol(nA).gen() != s.vol(nB).gen(), "no generation was begun")
-			s.gets(nB, 2, s.mend)
+			s.gets(nB, 2, s.endFaults)
 		}, clients(nC))
 	}
 }

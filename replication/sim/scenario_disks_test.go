@@ -27,7 +27,7 @@ func TestScenario_resize(t *testing.T) {
 		for _, to := range []unit.Sector{allSectors * 3 / 2, allSectors, 2 * allSectors} {
 			s.chain()
 			s.resize(nA, to, false)
-			s.mend()
+			s.endFaults()
 		}
 		s.use(nB, 2*allBlocks-1, 1)
 	}
@@ -40,7 +40,7 @@ func TestScenario_resize_after_new_current(t *testing.T) {
 		s.primary(nC)
 		s.write(nC, 0, 2)
 		s.resize(nA, 2*allSectors, false)
-		s.mend()
+		s.endFaults()
 		s.cut(nB, nA, nC)
 		s.write(nC, allBlocks, 3)
 		s.gets(nB, 3, func() { s.heal(nB, nA, nC) })
@@ -92,11 +92,11 @@ func TestScenario_io_errors(t *testing.T) {
 				s.vol(bad).disk.unwritable = []sectorRange{{0, 8}}
 				s.write(nA, 0, 2)
 				s.are(state.Diskless, bad)
-				if s.vol(bad).disk.mend(); anew {
+				if s.vol(bad).disk.endFaults(); anew {
 					s.Nodes[bad].provision(0)
 				}
 				had := s.written(bad)
-				s.mend()
+				s.endFaults()
 				got := s.written(bad) - had
 				s.expect(anew && got == 3*extent || !anew && got >= 2 && got <= extent, "node %d got %d blocks", bad, got)
 			}, func(s *stage) { s.Conf.Sectors = unit.Sector(3 * extent * unit.SectorsPerBit) })

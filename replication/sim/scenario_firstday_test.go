@@ -26,7 +26,7 @@ func (s *stage) recreate(n, blocks int) {
 	s.kill(n)
 	s.Nodes[n].provision(firstDay)
 	s.start(n)
-	s.mend()
+	s.endFaults()
 	s.expect(s.written(n) == blocks, "node %d got %d blocks, want %d", n, s.written(n), blocks)
 }
 
@@ -97,7 +97,7 @@ func TestScenario_day0_uuid_three_node(t *testing.T) {
 // LINSTOR gives the first node a generation that stems from day 0.
 func TestFirstDayWithWinner(t *testing.T) {
 	play(t, 2, func(s *stage) {
-		s.mend()
+		s.endFaults()
 		s.expect(s.written(nB) == 0, "%d blocks were synchronised", s.written(nB))
 		s.use(nB, 0, 2)
 		s.recreate(nB, 2)
@@ -190,7 +190,7 @@ func TestScenario_toggle_disk(t *testing.T) {
 				s.reconfigure()
 				s.Nodes[nB].provision(gen)
 				s.gets(nB, blocks, s.attachAll)
-				s.mend()
+				s.endFaults()
 				s.do(nB, detaching)
 				s.reconfigure(nB)
 				s.write(nB, 3, 1)

@@ -31,7 +31,7 @@ func TestScenario_ahead_behind(t *testing.T) {
 			s.primary(nA)
 			s.link(nA, nB).Min, s.link(nA, nB).Max = 100e6, 100e6
 			s.busy(nA, func() bool { return s.peer(nB, nA).Repl == state.Behind })
-			s.mend()
+			s.endFaults()
 			s.never("conn Connected ->")
 		}, async, func(s *stage) { s.Conf.Net.OnCongestion, s.Conf.Net.CongFill = replication.OCPullAhead, 64 })
 	}
@@ -100,7 +100,7 @@ func TestScenario_checksum_resync(t *testing.T) {
 			s.vol(n).disk.stick(Second)
 			clear(s.Cover)
 			s.do(n, command{Kind: replication.CmdInvalidate})
-			s.mend()
+			s.endFaults()
 			s.expect(s.Cover["sent P_RS_DATA_REPLY"] == 1, "%d answers had data", s.Cover["sent P_RS_DATA_REPLY"])
 		}
 	}, func(s *stage) { s.Conf.Net.CsumsAlg = "sha1" })
@@ -203,7 +203,7 @@ func TestScenario_resync_after_primary_crash(t *testing.T) {
 			s.submit(nA, replication.OpWrite, i)
 			s.Run(s.rng.Between(0, 300e3))
 			s.kill(nA)
-			s.mend()
+			s.endFaults()
 		}
 	})
 }
@@ -212,10 +212,10 @@ func TestScenario_resync_based_on_disk_states(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.cut(nC, nA, nB)
 		s.do(nC, command{Kind: replication.CmdInvalidate})
-		s.gets(nC, allBlocks, s.mend)
+		s.gets(nC, allBlocks, s.endFaults)
 		s.cut(nC, nA, nB)
 		s.do(nC, command{Kind: replication.CmdOutdate})
-		s.gets(nC, 0, s.mend)
+		s.gets(nC, 0, s.endFaults)
 	})
 }
 
@@ -250,7 +250,7 @@ func TestScenario_resync_discard(t *testing.T) {
 			play(t, 2, func(s *stage) {
 				s.use(nA, 0, 1)
 				s.do(nB, command{Kind: replication.CmdInvalidate})
-				s.mend()
+				s.endFaults()
 				s.expect(s.Cover["sent P_RS_DATA_REPLY"] == 1, "granules of %d bytes: %d answers had data", granularity, s.Cover["sent P_RS_DATA_REPLY"])
 			}, peers, func(s *stage) { s.Conf.Disk.RSDiscardGran = granularity })
 		}
@@ -260,7 +260,7 @@ func TestScenario_resync_discard(t *testing.T) {
 func TestScenario_resync_double_target(t *testing.T) {
 	for _, granularity := range []uint32{0, 65536} {
 		play(t, 3, func(s *stage) {
-			s.gets(nC, allBlocks, func() { s.do(nA, byForce); s.mend() })
+			s.gets(nC, allBlocks, func() { s.do(nA, byForce); s.endFaults() })
 			s.expect(s.peer(nB, nC).Received+s.peer(nC, nB).Received == 0, "the targets have synchronised each other")
 		}, unused, func(s *stage) { s.Conf.Disk.RSDiscardGran = granularity })
 	}
@@ -294,7 +294,7 @@ func TestScenario_resync_finish(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.missEnd()
 		s.use(nA, 10, 3)
-		s.gets(nB, 3, s.mend)
+		s.gets(nB, 3, s.endFaults)
 	})
 }
 
@@ -302,7 +302,7 @@ func TestScenario_resync_missed_end_no_bits(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.missEnd()
 		clear(s.Cover)
-		s.mend()
+		s.endFaults()
 		s.never("WFBitMap")
 	})
 }
@@ -313,7 +313,7 @@ func TestScenario_resync_finish2(t *testing.T) {
 		s.heal(nA, nC, nB)
 		s.heal(nB, nC)
 		clear(s.Cover)
-		s.mend()
+		s.endFaults()
 		s.expect(s.Cover["disk UpToDate -> Outdated"] == 0, "a target was outdated")
 	}, slowly)
 }
@@ -371,7 +371,7 @@ func TestScenario_resync_interrupt_variants(t *testing.T) {
 				s.Run(Second)
 				p := s.peer(nA, nC)
 				s.expect(p.Pending+p.Unacked+p.RSLeft == 0 && p.OutOfSync > 0, "after a resync: %+v", p)
-				s.mend()
+				s.endFaults()
 				s.do(nA, command{Kind: replication.CmdVerify, Peer: nC, Stop: replication.VerifyFrom})
 				s.Run(Second)
 				end(s)
@@ -389,7 +389,7 @@ func TestScenario_resync_multiple_interrupt(t *testing.T) {
 		s.cut(nA, nB, nC)
 		s.heal(nB, nC)
 		s.are(state.Inconsistent, nB, nC)
-		s.gets(nB, allBlocks-s.written(nB), s.mend)
+		s.gets(nB, allBlocks-s.written(nB), s.endFaults)
 	}, unused, slowly)
 }
 
@@ -476,7 +476,7 @@ func TestScenario_resync_w_dless_pri(t *testing.T) {
 				s.primary(nC)
 				s.cut(nB, nA, nC)
 				s.write(nC, 0, blocks)
-				s.gets(nB, blocks, func() { s.heal(nB, order...); s.mend() })
+				s.gets(nB, blocks, func() { s.heal(nB, order...); s.endFaults() })
 			}, clients(nC))
 		}
 	}
@@ -491,7 +491,7 @@ func TestScenario_resync_write_during_pause(t *testing.T) {
 			s.write(nA, 0, 100)
 			s.are(state.Inconsistent, nB)
 			s.do(nB, command{Kind: replication.CmdResumeSync, Peer: nA})
-			s.mend()
+			s.endFaults()
 			s.verify(nA, nB, 0)
 		}, unused, slowly)
 	}
@@ -513,7 +513,7 @@ func TestScenario_split_brain(t *testing.T) {
 				s.use(nB, 1, 2)
 				s.splits(nA, nB)
 				s.gets(nA, 3, func() { s.discard(nA, nB) })
-				s.mend()
+				s.endFaults()
 			}
 		})
 	}

@@ -120,7 +120,7 @@ func TestScenario_stress_connect_and_2pc(t *testing.T) {
 					}
 				}
 				s.await("all have disconnected", func() bool { return !slices.ContainsFunc(all, func(r *Pending) bool { return !r.OK() }) })
-				s.mend()
+				s.endFaults()
 			}
 			s.never("Timeout")
 		})
@@ -251,7 +251,7 @@ func TestPromotionOutlastsTwoPCTimeout(t *testing.T) {
 		s.Nodes[nC].listen()
 		s.await("the promotion", r.OK)
 		s.never("conn Connected ->")
-	}, patientPings, func(s *stage) { s.Conf.Res.TwoPCTimeout = 50 })
+	}, longPingTimeout, func(s *stage) { s.Conf.Res.TwoPCTimeout = 50 })
 }
 
 func TestScenario_uuid_send_receive_race(t *testing.T) {
@@ -316,7 +316,7 @@ func TestPairGrowsAndShrinks(t *testing.T) {
 			}
 			s.connectAll(nil)
 			s.busy(nA, s.InSync)
-			s.mend()
+			s.endFaults()
 
 			s.kill(nC)
 			for _, n := range s.Nodes[:nC] {
@@ -339,7 +339,7 @@ func TestWritesWithoutPeer(t *testing.T) {
 			s.delPeer(s.Nodes[nA], s.Nodes[nB])
 			s.write(nA, 0, 5)
 			s.addPeer(s.Nodes[nA], s.Nodes[nB])
-			s.gets(nB, 5, s.mend)
+			s.gets(nB, 5, s.endFaults)
 		})
 	}
 }

@@ -43,7 +43,7 @@ func (s *Story) trouble() {
 	for range 20 + s.dice.Intn(60) {
 		s.know()
 		s.applications()
-		s.rotSummedBlocks()
+		s.corruptChecksummedBlocks()
 		if s.dice.Chance(0.25) {
 			s.something()
 		}
@@ -153,7 +153,7 @@ func (s *Story) something() {
 	peer := s.Other(n).ID
 	what := s.dice.Intn(22)
 	if what <= 4 {
-		s.mendDisks() // A disk error together with a second fault may lose data.
+		s.endDiskErrors() // A disk error together with a second fault may lose data.
 	}
 	switch what {
 	case 0, 1:
@@ -236,10 +236,10 @@ func (s *Story) kill(n *Node) {
 
 // endAsPlanned has a node tell its peer that it will be back, and kills it soon after.
 func (s *Story) endAsPlanned(n *Node) {
-	life := n.life
+	incarnation := n.incarnation
 	n.Command(replication.Command{Kind: replication.CmdHandOver})
 	s.after(s.dice.Between(1e5, 1e8), func() {
-		if n.life == life && n.Core != nil {
+		if n.incarnation == incarnation && n.Core != nil {
 			s.killWith(n, false)
 		}
 	})
@@ -286,24 +286,24 @@ func (s *Story) restart(n *Node) {
 	}
 	n.Command(replication.Command{Kind: replication.CmdResumePrimary, Exposed: n.exposed})
 	s.Connect(n)
-	s.resume(n, n.life, 0)
+	s.resume(n, n.incarnation, 0)
 }
 
 // resume promotes a node again whose engine has died, after a delay in which the node may connect to its peer. After
 // four failed attempts it kills the node, which gives up the block devices.
-func (s *Story) resume(n *Node, life, tries int) {
+func (s *Story) resume(n *Node, incarnation, tries int) {
 	s.after(1200e6, func() {
-		if n.life != life || n.exposed == nil {
+		if n.incarnation != incarnation || n.exposed == nil {
 			return
 		}
 		r := n.Command(replication.Command{Kind: replication.CmdPrimary})
 		r.then = append(r.then, func(r *Pending) {
 			switch {
-			case n.life != life:
+			case n.incarnation != incarnation:
 			case r.OK():
 				n.Reissue()
 			case tries < 3:
-				s.resume(n, life, tries+1)
+				s.resume(n, incarnation, tries+1)
 			default:
 				s.Cover["devices given up"]++
 				n.Kill(false)
@@ -429,11 +429,11 @@ func (s *Story) netOptions(n *Node) {
 	n.Command(replication.Command{Kind: replication.CmdNetOpts, Peer: s.Other(n).ID, Net: &conf})
 }
 
-// mendDisks ends all errors.
-func (s *Story) mendDisks() {
+// endDiskErrors ends all errors.
+func (s *Story) endDiskErrors() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
-			v.disk.mend()
+			v.disk.endFaults()
 		}
 	}
 }

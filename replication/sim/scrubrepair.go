@@ -9,9 +9,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -45,12 +45,12 @@ func valuesOf(data []byte) (values []uint64) {
 	return values
 }
 
-// lookBuffers are zero but for the values of their sectors. They save runs with scrubs a tenth of their time.
-var lookBuffers = sync.Pool{New: func() any { return new([maxBulk]byte) }}
+// comparisonBuffers are zero but for the values of their sectors. They save runs with scrubs a tenth of their time.
+var comparisonBuffers = sync.Pool{New: func() any { return new([maxBulk]byte) }}
 
-func sumOfLook(values []uint64) []byte {
-	buffer := lookBuffers.Get().(*[maxBulk]byte)
-	defer lookBuffers.Put(buffer)
+func digestOfComparison(values []uint64) []byte {
+	buffer := comparisonBuffers.Get().(*[maxBulk]byte)
+	defer comparisonBuffers.Put(buffer)
 	putValues(buffer[:], values)
 	sum := sha256.Sum256(buffer[:len(values)*unit.SectorSize])
 	return sum[:]
@@ -60,24 +60,24 @@ var errJobEnded = errors.New("the run has ended")
 
 // job is work of a daemon on the copies of a volume.
 type job struct {
-	life   int // That of its node.
-	isDone bool
+	incarnation int // That of its node.
+	isDone      bool
 }
 
 // withCopies starts a job. It never goes on after its daemon has died.
-func (v *Volume) withCopies(work func(context.Context, mend.Volume)) *job {
-	n, life, j := v.n, v.n.life, &job{life: v.n.life}
+func (v *Volume) withCopies(work func(context.Context, repair.Volume)) *job {
+	n, incarnation, j := v.n, v.n.incarnation, &job{incarnation: v.n.incarnation}
 	var next func() (struct{}, bool)
 	goOn := func() { // The daemon takes some time, in which applications may write.
 		n.w.after(n.w.rng.Between(0, 1e3<<n.w.rng.Intn(12)), func() {
-			if n.life == life && n.Core != nil {
+			if n.incarnation == incarnation && n.Core != nil {
 				next()
 			}
 		})
 	}
 	next, stop := iter.Pull(func(sleep func(struct{}) bool) {
-		work(context.Background(), func(_ context.Context, r look.Request, data []byte) (seen look.Result, err error) {
-			v.look(r, data, func(result look.Result) { seen = result; goOn() })
+		work(context.Background(), func(_ context.Context, r compare.Request, data []byte) (seen compare.Result, err error) {
+			v.look(r, data, func(result compare.Result) { seen = result; goOn() })
 			if !sleep(struct{}{}) {
 				return seen, errJobEnded
 			}
@@ -98,36 +98,36 @@ func (w *World) endJobs() {
 }
 
 // look does what Engine.Look does.
-func (v *Volume) look(r look.Request, data []byte, then func(look.Result)) {
+func (v *Volume) look(r compare.Request, data []byte, then func(compare.Result)) {
 	n := v.n
 	if r.Expected != nil {
-		if n.replacing != nil || n.w.wouldSpreadRot(r.Expected, valuesOf(data)) {
-			then(look.Result{Outcome: look.Dropped})
+		if n.replacing != nil || n.w.wouldSpreadCorruption(r.Expected, valuesOf(data)) {
+			then(compare.Result{Outcome: compare.Dropped})
 			return
 		}
 		n.replacing = &replacement{mem: valuesOf(data), written: func(errno int32) {
 			n.replacing = nil
 			if errno != 0 {
 				n.w.Cover["the write of a repair fails"]++
-				then(look.Result{Outcome: look.Dropped})
+				then(compare.Result{Outcome: compare.Dropped})
 				return
 			}
-			then(look.Result{Outcome: look.Replaced})
+			then(compare.Result{Outcome: compare.Replaced})
 		}}
 	}
-	life := n.life
-	p := n.Command(replication.Command{Kind: replication.CmdLook, Vol: int(v.num), Look: &r})
+	incarnation := n.incarnation
+	p := n.Command(replication.Command{Kind: replication.CmdCompare, Vol: int(v.num), Compare: &r})
 	p.then = append(p.then, func(p *Pending) {
-		seen := look.Result{Outcome: look.NoGoodDisk}
+		seen := compare.Result{Outcome: compare.NoGoodDisk}
 		if p.seen != nil {
 			seen = *p.seen
 		}
-		if seen.Buf != 0 && n.life == life {
+		if seen.Buf != 0 && n.incarnation == incarnation {
 			copy(data, bytesOf(n.bufs[replication.BufID(seen.Buf)]))
 			n.freeBuf(replication.BufID(seen.Buf))
 		}
 		n.w.Cover["look: "+outcomeNames[seen.Outcome]]++
-		if seen.Outcome == look.Replaced {
+		if seen.Outcome == compare.Replaced {
 			return
 		}
 		if r.Expected != nil {
@@ -143,58 +143,58 @@ var outcomeNames = [...]string{"seen", "replaced", "changed", "dropped", "no goo
 const leastCopies = 2
 
 // scrub compares a range, and repairs each block as policy says.
-func (v *Volume) scrub(r mend.Range, policy func(mend.Block) mend.Policy) *job {
-	return v.withCopies(func(ctx context.Context, copies mend.Volume) {
-		report, err := copies.Learn(ctx, r, leastCopies)
+func (v *Volume) scrub(r repair.Range, policy func(repair.Block) repair.Policy) *job {
+	return v.withCopies(func(ctx context.Context, copies repair.Volume) {
+		report, err := copies.Backfill(ctx, r, leastCopies)
 		for _, b := range report.Blocks {
 			if err == nil {
-				_, err = copies.Mend(ctx, b, policy(b))
+				_, err = copies.Repair(ctx, b, policy(b))
 			}
 		}
 	})
 }
 
 // byEvidence is the policy of a daemon.
-func byEvidence(mend.Block) mend.Policy {
-	return mend.Policy{Save: func(mend.Change) error { return nil }}
+func byEvidence(repair.Block) repair.Policy {
+	return repair.Policy{Save: func(repair.Change) error { return nil }}
 }
 
-func onlyUnreadable(mend.Block) mend.Policy { return mend.Policy{} }
+func onlyUnreadable(repair.Block) repair.Policy { return repair.Policy{} }
 
-// mostMends is how many bad sectors of a volume a node repairs at once.
-const mostMends = 24
+// maxRepairs is how many bad sectors of a volume a node repairs at once.
+const maxRepairs = 24
 
-// mendBadSectors has a Primary repair what the disk cannot read, now and again later, as the daemons do by their notes.
-func (v *Volume) mendBadSectors() {
-	n, life := v.n, v.n.life
-	if v.mendsInLife == life+1 && n.w.sumDice == nil { // Only runs with checksums count on a prompt repair.
+// repairBadSectors has a Primary repair what the disk cannot read, now and again later, as the daemons do by their notes.
+func (v *Volume) repairBadSectors() {
+	n, incarnation := v.n, v.n.incarnation
+	if v.repairsInRun == incarnation+1 && n.w.sumDice == nil { // Only runs with checksums count on a prompt repair.
 		return
 	}
-	v.mendsInLife = life + 1
-	v.mendLoops++
-	loop, pause := v.mendLoops, int64(Second)
+	v.repairsInRun = incarnation + 1
+	v.repairLoops++
+	loop, pause := v.repairLoops, int64(Second)
 	var try func()
 	try = func() {
-		if n.life != life || n.Core == nil || v.mendLoops != loop {
+		if n.incarnation != incarnation || n.Core == nil || v.repairLoops != loop {
 			return
 		}
 		d, _ := v.status()
 		if len(d.Unreadable) == 0 {
-			v.mendsInLife = 0
+			v.repairsInRun = 0
 			return
 		}
 		by := v
 		if i := slices.IndexFunc(n.w.Nodes, func(o *Node) bool { return o.Core != nil && o.Core.Primary() }); i >= 0 {
 			by = n.w.Nodes[i].volume(v.num)
 		}
-		by.mends = slices.DeleteFunc(by.mends, func(j *job) bool { return j.isDone || j.life != by.n.life })
+		by.repairs = slices.DeleteFunc(by.repairs, func(j *job) bool { return j.isDone || j.incarnation != by.n.incarnation })
 		policy := onlyUnreadable
 		if n.w.sumDice != nil {
 			policy = byEvidence
 		}
-		for _, s := range d.Unreadable[:min(len(d.Unreadable), 8, mostMends-len(by.mends))] {
+		for _, s := range d.Unreadable[:min(len(d.Unreadable), 8, maxRepairs-len(by.repairs))] {
 			first, end := unit.Outward(s.From, s.End-s.From)
-			by.mends = append(by.mends, by.scrub(mend.Range{Offset: first.Sector().Bytes(), Bytes: uint32((end - first).Sector().Bytes())}, policy))
+			by.repairs = append(by.repairs, by.scrub(repair.Range{Offset: first.Sector().Bytes(), Bytes: uint32((end - first).Sector().Bytes())}, policy))
 		}
 		pause = min(2*pause, 30*Second)
 		n.w.after(pause, try)

@@ -12,7 +12,7 @@ func (s *stage) readsOn(n int) {
 	s.kill(n)
 	s.Nodes[n].servesReaders = true
 	s.start(n)
-	s.mend()
+	s.endFaults()
 	s.Run(2 * Second)
 	s.do(n, command{Kind: replication.CmdBeginReading})
 }

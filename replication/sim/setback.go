@@ -28,7 +28,7 @@ func (n *Node) restore(all images) {
 	n.wasSetBack = true
 	for d, image := range all {
 		d.now, d.stable, d.cache = image.clone(), image.clone(), nil
-		d.ledger.isStored = false // The image has the checksums of its own time, and may have its region open.
+		d.expectedChecksums.isStored = false // The image has the checksums of its own time, and may have its region open.
 	}
 }
 
@@ -37,7 +37,7 @@ func (n *Node) restore(all images) {
 func (v *Volume) checkVoteKept(next []byte) {
 	was, _ := record.DecodeVote(v.vote.data)
 	is, _ := record.DecodeVote(next)
-	if was.Record.Exists() && was.Record.Lineage == is.Record.Lineage && was.Identity != is.Identity && !v.n.wasSetBack && !v.vote.isWithheld {
+	if was.Record.Exists() && was.Record.Incarnation == is.Record.Incarnation && was.Identity != is.Identity && !v.n.wasSetBack && !v.vote.isWithheld {
 		v.n.w.failf("node %d gives up its vote of volume %d, which was never set back", v.n.ID, v.num)
 	}
 }
@@ -51,7 +51,7 @@ func (n *Node) checkSetBack(t *replication.Transition) {
 
 // setBack copies the disks of a node, which is down or is running, lets the node go on, and later restores the copy.
 // Nodes that take each other for kernels are spared, because they compare no sequence numbers and could not notice it.
-func (s *saga) setBack(n *Node) {
+func (s *clusterRun) setBack(n *Node) {
 	if s.areKernels() || !s.spare(n) || slices.Contains(s.inUse(), n) || s.client(n) {
 		return
 	}

@@ -181,7 +181,7 @@ func TestImageThatIsPromotedIsCopiedInFull(t *testing.T) {
 			old := s.outdatedImage(nA)
 			s.crashAndRestore(nA, old)
 			if !nodeKnows {
-				s.vol(nA).vote.sightings.data = nil
+				s.vol(nA).vote.highWaterMarks.data = nil
 			}
 			s.link(nA, nB).Cut()
 			s.start(nA)
@@ -253,7 +253,7 @@ func TestCrashIsNotTakenForAnImage(t *testing.T) {
 }
 
 // A lower sequence number after a power cut would make a good disk Inconsistent.
-func TestTallyOutlastsPowerCutsDuringAnAttach(t *testing.T) {
+func TestALSeqOutlastsPowerCutsDuringAnAttach(t *testing.T) {
 	for name, beforehand := range map[string]func(*stage){"after a crash": func(*stage) {}, "after a demotion": func(s *stage) { s.secondary(nA) }} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(s *stage) {
@@ -262,22 +262,22 @@ func TestTallyOutlastsPowerCutsDuringAnAttach(t *testing.T) {
 				s.Run(Second)
 				v, dice := s.vol(nB), Rand{1}
 				open := func(dev *image) *mdfile.File {
-					f, err := mdfile.Open(mdfile.Place{Device: dev, Placement: v.place.Placement, Capacity: v.place.Capacity})
+					f, err := mdfile.Open(mdfile.Location{Device: dev, Placement: v.place.Placement, Capacity: v.place.Capacity})
 					s.expect(err == nil, "%v", err)
 					return f
 				}
 				dev := newImage(v.metaBase(), slices.Clone(v.meta.now.meta))
 				f := open(dev)
-				want := f.Tally()
+				want := f.ALSeq()
 				s.expect(want.Disk != 0, "the disk has no sequence number")
 				dev.synced = func() {
 					for range 50 {
-						got := open(newImage(dev.base, dev.torn(&dice))).Tally()
+						got := open(newImage(dev.base, dev.torn(&dice))).ALSeq()
 						s.expect(got == want, "a power cut leaves the sequence number %v, want %v", got, want)
 					}
 				}
 				_, err := f.ApplyAL()
-				s.expect(err == nil && f.Tally() == want, "the attach leaves the sequence number %v, want %v (%v)", f.Tally(), want, err)
+				s.expect(err == nil && f.ALSeq() == want, "the attach leaves the sequence number %v, want %v (%v)", f.ALSeq(), want, err)
 			}, twoExtents)
 		})
 	}

@@ -11,30 +11,30 @@ import (
 // failure is nil if the run of o passes. If tell is not nil, it is called after each reduction with the number of
 // steps left.
 func Shrink(o Options, tell func(left int)) (Options, *Failure) {
-	l := Live(o)
+	l := RunPair(o)
 	if l.Fail == nil || !o.full() {
 		return o, l.Fail
 	}
-	o.Looks = l.Looks
+	o.Steps = l.Steps
 	fails := func(mute []int) *Failure {
 		try := o
 		try.Mute = mute
-		if f := Live(try).Fail; f != nil && f.kind() == l.Fail.kind() {
+		if f := RunPair(try).Fail; f != nil && f.kind() == l.Fail.kind() {
 			return f
 		}
 		return nil
 	}
-	for chunk := o.Looks; chunk > 0; {
+	for chunk := o.Steps; chunk > 0; {
 		progress := false
-		for from := 1; from <= o.Looks; from += chunk {
-			mute := withRange(o.Mute, from, min(from+chunk-1, o.Looks))
+		for from := 1; from <= o.Steps; from += chunk {
+			mute := withRange(o.Mute, from, min(from+chunk-1, o.Steps))
 			if len(mute) == len(o.Mute) {
 				continue
 			}
 			if f := fails(mute); f != nil {
 				o.Mute, l.Fail, progress = mute, f, true
 				if tell != nil {
-					tell(o.Looks - len(mute))
+					tell(o.Steps - len(mute))
 				}
 			}
 		}

@@ -3,7 +3,7 @@ package sim
 import (
 	"slices"
 
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -23,20 +23,20 @@ const (
 type sickness struct {
 	name          string
 	mayHitPrimary bool
-	begin         func(s *saga, x, p *Node)
+	begin         func(s *clusterRun, x, p *Node)
 }
 
 var sicknesses = []sickness{
-	{"a disk hangs", false, func(s *saga, x, _ *Node) { x.vols[s.dice.Intn(len(x.vols))].disk.stick(sicknessLasts) }},
-	{"a daemon is paused", false, func(_ *saga, x, _ *Node) { x.Pause(sicknessLasts) }},
-	{"a node's packets do not reach the Primary", false, func(s *saga, x, p *Node) { s.linkOf(x, p).CutTo(p) }},
-	{"the Primary's packets do not reach a node", false, func(s *saga, x, p *Node) { s.linkOf(x, p).CutTo(x) }},
-	{"votes hang", true, func(s *saga, x, _ *Node) {
+	{"a disk hangs", false, func(s *clusterRun, x, _ *Node) { x.vols[s.dice.Intn(len(x.vols))].disk.stick(sicknessLasts) }},
+	{"a daemon is paused", false, func(_ *clusterRun, x, _ *Node) { x.Pause(sicknessLasts) }},
+	{"a node's packets do not reach the Primary", false, func(s *clusterRun, x, p *Node) { s.linkOf(x, p).CutTo(p) }},
+	{"the Primary's packets do not reach a node", false, func(s *clusterRun, x, p *Node) { s.linkOf(x, p).CutTo(x) }},
+	{"votes hang", true, func(s *clusterRun, x, _ *Node) {
 		for _, v := range x.vols {
 			v.vote.stuck = s.now + sicknessLasts
 		}
 	}},
-	{"votes cannot be stored", true, func(s *saga, x, _ *Node) {
+	{"votes cannot be stored", true, func(s *clusterRun, x, _ *Node) {
 		for _, v := range x.vols {
 			v.vote.broken = true
 			s.after(sicknessLasts, func() { v.vote.broken = false })
@@ -50,7 +50,7 @@ func equipForSickness(conf *PairConfig) {
 }
 
 // sickChapter begins with a whole cluster, and ends with one.
-func (s *saga) sickChapter() {
+func (s *clusterRun) sickChapter() {
 	if s.dice.Chance(0.25) {
 		s.lateErrorChapter()
 		return
@@ -86,8 +86,8 @@ func (s *saga) sickChapter() {
 
 // lateErrorChapter gives one disk a bad sector that takes long to fail. Applications have to go on, and the sector has to be
 // repaired. The shell of the simulator cannot give a disk up, so only a Secondary's disk blocks while it retries.
-func (s *saga) lateErrorChapter() {
-	const around, mendedWithin = 256, 30 * 60 * Second // A peer that was dropped often rests for minutes.
+func (s *clusterRun) lateErrorChapter() {
+	const around, repairedWithin = 256, 30 * 60 * Second // A peer that was dropped often rests for minutes.
 	p, x := s.writesSoon(s.Nodes, "a whole cluster"), s.anyNode()
 	healthy := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return n == x })
 	if s.client(x) || !slices.ContainsFunc(healthy, func(n *Node) bool { return !s.client(n) }) {
@@ -103,12 +103,12 @@ func (s *saga) lateErrorChapter() {
 		limit *= 3 * int64(len(x.vols))
 	}
 	scrub, isBusy := &job{isDone: true}, s.dice.Chance(0.7)
-	for end := s.now + mendedWithin; len(d.unreadable) > 0 || !scrub.isDone; s.Run(s.dice.Between(Second, 5*Second)) {
+	for end := s.now + repairedWithin; len(d.unreadable) > 0 || !scrub.isDone; s.Run(s.dice.Between(Second, 5*Second)) {
 		if s.now > end {
 			s.failf("a sector of node %d that is slow to fail is not repaired\n%s", x.ID, s.Dump())
 		}
 		if scrub.isDone {
-			scrub = p.vols[vol].scrub(mend.Range{Offset: from.Bytes(), Bytes: uint32(min(around, s.Conf.Sectors-from).Bytes())}, onlyUnreadable)
+			scrub = p.vols[vol].scrub(repair.Range{Offset: from.Bytes(), Bytes: uint32(min(around, s.Conf.Sectors-from).Bytes())}, onlyUnreadable)
 		}
 		if isBusy {
 			s.writesWithin(limit, []*Node{p}, "a bad sector is slow to fail")
@@ -122,7 +122,7 @@ func (s *saga) lateErrorChapter() {
 }
 
 // areMajority reports whether some nodes have most of the disks, or half of them and all tie-breakers.
-func (s *saga) areMajority(some []*Node) bool {
+func (s *clusterRun) areMajority(some []*Node) bool {
 	disks, clients := 0, 0
 	for _, n := range s.Nodes {
 		switch isThere, isClient := slices.Contains(some, n), s.clients.Has(int(n.ID)); {
@@ -141,11 +141,11 @@ func (s *saga) areMajority(some []*Node) bool {
 
 // writesSoon fails the run unless one of the nodes has written to each volume within longestStall, and returns that
 // node. If none of them is Primary, one of them tries to be promoted again and again.
-func (s *saga) writesSoon(among []*Node, while string) *Node {
+func (s *clusterRun) writesSoon(among []*Node, while string) *Node {
 	return s.writesWithin(longestStall, among, while)
 }
 
-func (s *saga) writesWithin(limit int64, among []*Node, while string) *Node {
+func (s *clusterRun) writesWithin(limit int64, among []*Node, while string) *Node {
 	n, end := among[s.dice.Intn(len(among))], s.now+limit
 	if i := slices.IndexFunc(among, func(n *Node) bool { return n.Core.Primary() }); i >= 0 {
 		n = among[i]

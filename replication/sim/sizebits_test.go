@@ -43,7 +43,7 @@ func TestGrowthFromInsideABlock(t *testing.T) {
 		play(t, n, func(s *stage) {
 			s.primary(nA)
 			s.resize(nA, allSectors+2, false)
-			s.mend()
+			s.endFaults()
 			s.vol(nB).disk.now.data[allSectors+4]++
 			s.resize(nA, 2*allSectors, false)
 		}, roomy)

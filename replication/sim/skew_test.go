@@ -41,15 +41,15 @@ func TestSkewedRegressions(t *testing.T) {
 		88810911: "a resync target that was detaching stored its cleared bits before its data, and the flush then failed",
 		88414301: "the simulator's: it took a generation for the first one that never reached a disk",
 	} {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
 		}
 	}
 }
 
 // A skewed run lacks many of the troubles that the even run of its seed has, and passes like any other.
-func TestSkewedLives(t *testing.T) {
-	kinds := func(l Life) (n int) {
+func TestSkewedRuns(t *testing.T) {
+	kinds := func(l Result) (n int) {
 		for _, trouble := range troubles {
 			if l.Cover["fault "+trouble.name] > 0 {
 				n++
@@ -58,7 +58,7 @@ func TestSkewedLives(t *testing.T) {
 		return n
 	}
 	for seed := uint64(1); seed <= 5; seed++ {
-		even, skewed := LiveCluster(Options{Seed: seed}), LiveCluster(Options{Seed: seed, Skewed: true})
+		even, skewed := RunCluster(Options{Seed: seed}), RunCluster(Options{Seed: seed, Skewed: true})
 		if skewed.Fail != nil {
 			t.Errorf("seed %d: %s", seed, skewed.Fail.What)
 		}
@@ -69,34 +69,34 @@ func TestSkewedLives(t *testing.T) {
 }
 
 // A replaced Primary answers a flush while its successor has writes in a cache. The flush does not cover those.
-func TestLifeWithAFlushOnAReplacedPrimary(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 93002186, Skewed: true}); l.Fail != nil {
+func TestRunWithAFlushOnAReplacedPrimary(t *testing.T) {
+	if l := RunCluster(Options{Seed: 93002186, Skewed: true}); l.Fail != nil {
 		t.Fatal(l.Fail)
 	}
 }
 
 // A disk fails a flush and loses its cache. The record leaves it behind before that flush is answered.
-func TestLifeWithADiskLeftBehindForAFlush(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 93005840, Skewed: true}); l.Fail != nil {
+func TestRunWithADiskLeftBehindForAFlush(t *testing.T) {
+	if l := RunCluster(Options{Seed: 93005840, Skewed: true}); l.Fail != nil {
 		t.Fatal(l.Fail)
 	}
 }
 
 // A disk gets the Primary's generation from a third node while it is connecting to that Primary.
-func TestLifeWithAResyncDuringAHandshake(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 75143789, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+func TestRunWithAResyncDuringAHandshake(t *testing.T) {
+	if l := RunCluster(Options{Seed: 75143789, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
 
-func TestLivesWithRareOrders(t *testing.T) {
+func TestRunsWithRareOrders(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a client needs an attached disk that is a generation ahead": 93073300,
 		"a client needs a returning disk that is a generation ahead": 93113573,
 		"a promotion follows the demotion of a second Primary":       93086490,
 		"a write starts again while a connection is ending":          93103071,
 	} {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("%s: %s", name, l.Fail.What)
 		}
 	}

@@ -17,7 +17,7 @@ func (s *stage) spoilSlowly(n, block int, blocksDisk bool) *Disk {
 	return d
 }
 
-func TestScrubMendsASlowBadSectorAndKeepsTheDisk(t *testing.T) {
+func TestScrubRepairsASlowBadSectorAndKeepsTheDisk(t *testing.T) {
 	for _, sick := range []int{nA, nB} {
 		play(t, 3, func(s *stage) {
 			s.primary(nA)
@@ -31,11 +31,11 @@ func TestScrubMendsASlowBadSectorAndKeepsTheDisk(t *testing.T) {
 			s.expect(len(d.unreadable) == 0, "node %d still has its bad sector", sick)
 			s.never("Connected -> Timeout")
 			s.never("disk-hangs")
-		}, majority, clients(nC), mending)
+		}, majority, clients(nC), withBadSectorRepair)
 	}
 }
 
-func TestSlowBadSectorThatBlocksABusyDiskIsMended(t *testing.T) {
+func TestSlowBadSectorThatBlocksABusyDiskIsRepaired(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.write(nA, 0, 32)
@@ -47,10 +47,10 @@ func TestSlowBadSectorThatBlocksABusyDiskIsMended(t *testing.T) {
 			s.expect(took < 6*Second, "a write took %d ms", took/1e6)
 		}
 		s.await("the disk", func() bool { return s.peer(nA, nB).Disk == state.UpToDate })
-	}, majority, clients(nC), mending)
+	}, majority, clients(nC), withBadSectorRepair)
 }
 
-func TestDiskThatHangsInALookCostsAWriteFiveSeconds(t *testing.T) {
+func TestDiskThatHangsInAComparisonCostsAWriteFiveSeconds(t *testing.T) {
 	for _, after := range []int64{Second, 20 * Second, 70 * Second} {
 		play(t, 3, func(s *stage) {
 			s.primary(nA)
@@ -63,11 +63,11 @@ func TestDiskThatHangsInALookCostsAWriteFiveSeconds(t *testing.T) {
 			took := s.takes(func() { s.write(nA, 0, 1) })
 			s.expect(took < 6*Second, "the write took %d ms", took/1e6)
 			s.Run(hangsFor)
-		}, majority, mending)
+		}, majority, withBadSectorRepair)
 	}
 }
 
-func TestDiskThatHangsInALookBlocksNoFailOver(t *testing.T) {
+func TestDiskThatHangsInAComparisonBlocksNoFailOver(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.write(nA, 0, 32)
@@ -79,7 +79,7 @@ func TestDiskThatHangsInALookBlocksNoFailOver(t *testing.T) {
 		took := s.takesOver(nB)
 		s.expect(took < 7*Second, "the fail-over took %d ms", took/1e6)
 		s.Run(hangsFor)
-	}, majority, volatile, mending)
+	}, majority, volatile, withBadSectorRepair)
 }
 
 func TestDiskStaysWhileALongOperationMakesProgress(t *testing.T) {

@@ -145,7 +145,7 @@ func TestCountOfTwoPrimariesDoesNotOutliveTheLastOne(t *testing.T) {
 		s.kill(nA)
 		s.Run(60 * Second)
 		s.expect(slices.Equal(s.vol(nB).disk.now.data, s.vol(nC).disk.now.data), "B and C have not become equal")
-	}, majority, twoPrimaries, slowly, volatile, patientPings)
+	}, majority, twoPrimaries, slowly, volatile, longPingTimeout)
 }
 
 // No flush of the new Primary reaches A, so A's demotion has to make its writes stable.

@@ -39,7 +39,7 @@ func TestTargetStoresABitThatComesDuringTheOffer(t *testing.T) {
 		s.write(nC, 300, 1)
 		s.copies(300)
 		s.losesDataCache(nB)
-	}, majority, clients(nC), slowly, patientPings, volatile)
+	}, majority, clients(nC), slowly, longPingTimeout, volatile)
 }
 
 // A has kept the write of block 100 from B. After A's demotion B no longer puts such blocks into its activity log.
@@ -58,7 +58,7 @@ func TestTargetStoresTheBitOfAWithheldWrite(t *testing.T) {
 		s.do(nB, command{Kind: replication.CmdResumeSync, Peer: nA})
 		s.copies(100)
 		s.losesDataCache(nB)
-	}, majority, clients(nC), slowly, patientPings, volatile, func(s *stage) { s.Conf.PeerDev.ResyncWithoutReplication = true })
+	}, majority, clients(nC), slowly, longPingTimeout, volatile, func(s *stage) { s.Conf.PeerDev.ResyncWithoutReplication = true })
 }
 
 // B's second resync must not copy a block before its bits are stored, because A clears its own.

@@ -76,11 +76,11 @@ func TestSnapshotOfATieBreaker(t *testing.T) {
 			s.Nodes[nC].restoreSnapshot(old)
 		},
 		"only the file of its vote": func(s *stage, old snapshot) {
-			old.votes[0].sightings.data = s.vol(nC).vote.sightings.data
+			old.votes[0].highWaterMarks.data = s.vol(nC).vote.highWaterMarks.data
 			s.Nodes[nC].restoreSnapshot(old)
 		},
 		"from before it had high-water marks": func(s *stage, old snapshot) {
-			old.votes[0].sightings.data = nil
+			old.votes[0].highWaterMarks.data = nil
 			s.Nodes[nC].restoreSnapshot(old)
 		},
 	} {
@@ -102,11 +102,11 @@ func TestSnapshotOfATieBreaker(t *testing.T) {
 
 // The restored tie-breaker is counted up beside a node that has forgotten it, before it meets one that knows better.
 func TestSnapshotOfAVoteDoesNotCatchUp(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		old := s.snapshotInUse()
 		s.powerOffAll()
 		s.Nodes[nC].restoreSnapshot(old[nC])
-		s.Nodes[nA].wasSetBack, s.vol(nA).vote.sightings.data = true, old[nA].votes[0].sightings.data
+		s.Nodes[nA].wasSetBack, s.vol(nA).vote.highWaterMarks.data = true, old[nA].votes[0].highWaterMarks.data
 		s.startAndWait(nA, nC)
 		s.primary(nA)
 		for range 4 {
@@ -192,7 +192,7 @@ func TestSnapshotOfADiskIsNoticedByItsNode(t *testing.T) {
 		old := s.snapshotInUse()
 		s.powerOffAll()
 		s.Nodes[nA].restore(old[nA].disks)
-		s.vol(nB).vote.sightings.data = nil
+		s.vol(nB).vote.highWaterMarks.data = nil
 		s.startAndWait(nA)
 		s.refuses(nA, promotion)
 		s.start(nB)
@@ -229,7 +229,7 @@ func TestSnapshotsOfAllDisksAreRestoredTogether(t *testing.T) {
 }
 
 // Writes go on while no node can store its high-water marks, and nobody loses quorum.
-func TestSightingsHoldUpNoWrite(t *testing.T) {
+func TestHighWaterMarksHoldUpNoWrite(t *testing.T) {
 	for name, spoil := range map[string]func(*stage, *voteFile){
 		"stores fail": func(_ *stage, f *voteFile) { f.broken = true },
 		"stores hang": func(s *stage, f *voteFile) { f.stuck = s.now + 50*Second },
@@ -255,7 +255,7 @@ func TestSightingsHoldUpNoWrite(t *testing.T) {
 	}
 }
 
-func TestSightingsCostLittle(t *testing.T) {
+func TestHighWaterMarksCostLittle(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.snapshotInUse()
 		stores, began := s.count("high-water marks stored"), s.now

@@ -63,15 +63,15 @@ func async(s *stage) { s.Conf.Net.Protocol = replication.ProtocolA }
 // disks have to become equal and hold what was answered, without split brain.
 func play(t *testing.T, n int, story func(*stage), setups ...setup) {
 	t.Helper()
-	playUnmended(t, n, func(s *stage) {
+	playWithoutRecovery(t, n, func(s *stage) {
 		story(s)
 		s.expect(len(s.cues) == 0, "never in the trace: %v", s.cues)
-		s.mend()
+		s.endFaults()
 	}, setups...)
 }
 
-// playUnmended is play for a story after which the cluster cannot become whole, because it destroys data.
-func playUnmended(t *testing.T, n int, story func(*stage), setups ...setup) {
+// playWithoutRecovery is play for a story after which the cluster cannot become whole, because it destroys data.
+func playWithoutRecovery(t *testing.T, n int, story func(*stage), setups ...setup) {
 	t.Helper()
 	first := max(*clusterSeed, 1)
 	seed, hadFailed := first, t.Failed()
@@ -116,7 +116,7 @@ func (s *stage) open() {
 	clear(s.Cover)
 }
 
-func (s *stage) mend() {
+func (s *stage) endFaults() {
 	s.healAll()
 	s.restartAll()
 	s.attachAll()

@@ -19,7 +19,7 @@ func (w *World) stall(from, to *Node, which wire.Stream, d int64) {
 
 // stallSomeStream holds up a stream before half of the troubles, if the run has stalls. It prefers the data stream,
 // because a connection does not outlast a long stall of its pings.
-func (s *saga) stallSomeStream() {
+func (s *clusterRun) stallSomeStream() {
 	if !s.hasStalls || s.dice.Chance(0.5) {
 		return
 	}

@@ -83,7 +83,7 @@ func TestCandidateKeepsItsDiskWhileAClientIsHeldUp(t *testing.T) {
 	}, majority, clients(nC))
 }
 
-func TestForcedDisconnectEndsTheWaitForAStanding(t *testing.T) {
+func TestForcedDisconnectEndsTheWaitForAReport(t *testing.T) {
 	play(t, 4, func(s *stage) {
 		s.writesAndStalls(nC, nA, nD)
 		s.secondary(nC)
@@ -124,21 +124,21 @@ func TestDisconnectFromAPrimaryThatIsBeingDemoted(t *testing.T) {
 
 // A Secondary holds a write back for an ack of a verify that does not arrive, and then loses its Primary.
 func TestHeldWriteIsDoneAfterItsConnectionBreaks(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 71000373, Skewed: true, Stalls: true}); l.Fail != nil {
+	if l := RunCluster(Options{Seed: 71000373, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
 
 // The acks of a resync are held up until a resync in the other direction runs. They must not clear its bits.
 func TestLateAcksOfAnEarlierResync(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 71079655, Skewed: true, Stalls: true}); l.Fail != nil {
+	if l := RunCluster(Options{Seed: 71079655, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
 
 // The candidate was Primary before the last one, and still has a status report in which a peer follows it.
-func TestCandidateDistrustsAStandingFromItsOwnTime(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 71082436, Skewed: true, Stalls: true}); l.Fail != nil {
+func TestCandidateDistrustsAReportFromItsOwnTime(t *testing.T) {
+	if l := RunCluster(Options{Seed: 71082436, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
@@ -168,26 +168,26 @@ func TestLateAcksForAReplacedDiskOfAPair(t *testing.T) {
 
 // A disk comes back with a write that is still held up on its way to the third disk. Then the Primary dies.
 func TestReturningDiskKeepsItsBitsTowardASlowFollower(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 71113299, Skewed: true, Stalls: true}); l.Fail != nil {
+	if l := RunCluster(Options{Seed: 71113299, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
 
-func TestAimedLivesWithStallsThatFoundSomething(t *testing.T) {
+func TestAimedRunsWithStallsThatFoundSomething(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		89295722: "an undone promotion took the only current disk back behind the record",
 		89296981: "a new disk grew in the middle of its resync",
 		89300501: "a Primary that attached its disk during a handshake gave up the connection",
 	} {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true, Aimed: true, Stalls: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Skewed: true, Aimed: true, Stalls: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
 		}
 	}
 }
 
-func TestLivesWithStalls(t *testing.T) {
+func TestRunsWithStalls(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true, Stalls: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Skewed: true, Stalls: true}); l.Fail != nil {
 			t.Errorf("go run ./scripts/sim -cluster -skewed -stalls -seed %d: %v", seed, l.Fail)
 		}
 	}
@@ -207,11 +207,11 @@ func TestInvalidateCopiesABlockThatWasJustWritten(t *testing.T) {
 		s.syncs(nA, nB)
 		s.Run(20 * Second)
 		s.are(state.UpToDate, nB)
-	}, clients(nC), slowly, patientPings)
+	}, clients(nC), slowly, longPingTimeout)
 }
 
-// patientPings lets a connection outlast a stall of its control stream.
-func patientPings(s *stage) { s.Conf.Net.PingTimeo = 100 }
+// longPingTimeout lets a connection outlast a stall of its control stream.
+func longPingTimeout(s *stage) { s.Conf.Net.PingTimeo = 100 }
 
 // B loses its disk for a moment, and refuses the last requests of A's verify. A's resync from B begins before those
 // refusals arrive.
@@ -237,7 +237,7 @@ func TestLateRefusalOfAVerifyIsNoAnswerToAResync(t *testing.T) {
 		s.syncs(nB, nA)
 		s.Run(20 * Second)
 		s.are(state.UpToDate, nA, nB)
-	}, clients(nC), slowly, patientPings)
+	}, clients(nC), slowly, longPingTimeout)
 }
 
 // B refuses a write for want of a disk, and has that disk back before the Primary hears of the refusal. The Primary is
@@ -263,8 +263,8 @@ func TestDiskThatHasRefusedAWriteDoesNotPassForEqual(t *testing.T) {
 		s.are(state.UpToDate, nB)
 		s.oracle.check(s.World, 0, s.vol(nB).disk.now.data, "the disk that has refused the write")
 	}
-	play(t, 3, story, majority, patientPings)
-	play(t, 3, story, majority, patientPings, async)
+	play(t, 3, story, majority, longPingTimeout)
+	play(t, 3, story, majority, longPingTimeout, async)
 }
 
 // A has a write that is still on its way to B when it loses the Primary and meets it again. A has to keep its bit
@@ -314,7 +314,7 @@ func TestWriteToARemovedVolumeKeepsItsDagtag(t *testing.T) {
 		s.Run(30 * Second)
 		s.expect(slices.Equal(s.vol(nB).disk.now.data, s.vol(nC).disk.now.data), "B and C have not become equal")
 		s.takesSecondVolumeBack(nB, 0)
-	}, majority, twoVolumes, patientPings)
+	}, majority, twoVolumes, longPingTimeout)
 }
 
 // A growth makes the other disks Inconsistent while an ack for a write is under way. The Primary detaches its disk
@@ -338,13 +338,13 @@ func TestWriteIsAnsweredWhileItsDiskIsAttachedAgain(t *testing.T) {
 		s.Run(Second)
 		s.expect(write.Done && s.vol(nA).Disk() == state.Negotiating, "the write was not answered during the attach")
 		s.are(state.UpToDate, nA)
-	}, suspending, roomy, patientPings)
+	}, suspending, roomy, longPingTimeout)
 }
 
 // The Primary leaves B and then C, and goes on alone. The last status report that C has of B is from before the
 // promotion, and says UpToDate. Protocol A keeps the nodes from making a record, so only rule QuorumCount protects
 // them.
-func TestExcusedDiskDoesNotTrustAnOldStanding(t *testing.T) {
+func TestExcludedDiskDoesNotTrustAnOldReport(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.stall(s.Nodes[nB], s.Nodes[nC], wire.Data, 5*Second)
 		s.primary(nA)

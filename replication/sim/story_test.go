@@ -143,9 +143,9 @@ func takeOutRule(n *Node, number int) {
 	}
 }
 
-// judgedWithoutRule names the stories in which the real cores fail without the story's rule, and has some words
+// checkedWithoutRule names the stories in which the real cores fail without the story's rule, and has some words
 // of the failure. In the other stories the layer below the record stands in the way too.
-var judgedWithoutRule = map[string]string{
+var checkedWithoutRule = map[string]string{
 	"rule-01-detour": lostWrite,
 	"rule-03-detour": lostRecord,
 	"rule-06-detour": lostWrite,
@@ -164,14 +164,14 @@ const (
 	staleRead  = "had a read answered that began after another node was promoted"
 )
 
-// The intact cores pass each story. Without the story's rule they fail those of judgedWithoutRule.
+// The intact cores pass each story. Without the story's rule they fail those of checkedWithoutRule.
 func TestExplorersStories(t *testing.T) {
 	if *storyFile != "" {
 		showStory(t, readScript(t, *storyFile))
 		return
 	}
 	paths, _ := filepath.Glob("testdata/stories/*.txt")
-	judged := 0
+	observed := 0
 	for _, path := range paths {
 		s, name := readScript(t, path), strings.TrimSuffix(filepath.Base(path), ".txt")
 		for seed := range max(*clusterSeeds, 3) {
@@ -181,15 +181,15 @@ func TestExplorersStories(t *testing.T) {
 		}
 		p := s.play(0, s.without, nil)
 		t.Logf("%s without rule %d: %s", name, s.without, p.verdict())
-		if want, listed := judgedWithoutRule[name]; listed {
-			judged++
+		if want, listed := checkedWithoutRule[name]; listed {
+			observed++
 			if !strings.Contains(p.verdict(), want) {
 				t.Errorf("%s without rule %d: %s. The simulator should have found %q.", name, s.without, p.verdict(), want)
 			}
 		}
 	}
-	if judged != len(judgedWithoutRule) {
-		t.Errorf("only %d of the %d stories of judgedWithoutRule are there", judged, len(judgedWithoutRule))
+	if observed != len(checkedWithoutRule) {
+		t.Errorf("only %d of the %d stories of judgedWithoutRule are there", observed, len(checkedWithoutRule))
 	}
 }
 

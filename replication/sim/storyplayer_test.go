@@ -68,7 +68,7 @@ func (s *script) play(seed uint64, without int, log func(string)) *player {
 				event.happen()
 			}
 		}
-		p.judge()
+		p.evaluate()
 	})
 	return p
 }
@@ -76,7 +76,7 @@ func (s *script) play(seed uint64, without int, log func(string)) *player {
 // open brings the cluster to where each story begins: all nodes are connected, and a Primary has written.
 func (p *player) open() {
 	p.begin(true)
-	p.descent.begin(p.Nodes[0])
+	p.ancestry.begin(p.Nodes[0])
 	p.awaitRecord()
 	if p.user != p.Nodes[0] {
 		p.Do(p.Nodes[0], demotion)
@@ -139,8 +139,8 @@ func (p *player) deviate(format string, args ...any) {
 }
 
 func (p *player) holdVote(n *Node, stored func()) {
-	life := n.life
-	p.held = append(p.held, heldEvent{text: nameOf(n) + " stores its vote", from: n, to: n, isGone: func() bool { return n.life != life }, happen: stored})
+	incarnation := n.incarnation
+	p.held = append(p.held, heldEvent{text: nameOf(n) + " stores its vote", from: n, to: n, isGone: func() bool { return n.incarnation != incarnation }, happen: stored})
 }
 
 // holdPacket reports whether the first packet of a stream has to wait. A write or a transaction holds up its
@@ -211,7 +211,7 @@ func (p *player) releaseFor(n *Node) string {
 func (p *player) reach(n *Node, done func() bool) bool {
 	var extra []string
 	var waited int64
-	for end := p.now + patience; !done() && p.now < end; {
+	for end := p.now + requestTimeout; !done() && p.now < end; {
 		if p.runAWhile(); done() {
 			break
 		}

@@ -100,7 +100,7 @@ func faultsIn(l *layout) (all []fault) {
 
 // scene is the cluster of one case.
 type scene struct {
-	*saga
+	*clusterRun
 	user        *Node // Its applications write.
 	peer, third *Node // peer has a disk; third is another disk if there is one, else a node without.
 	block       int   // The next write goes here.
@@ -127,7 +127,7 @@ func newScene(l *layout, volumes int) *scene {
 		conf.Res.Quorum.Suspend, conf.Res.OnNoData, conf.Res.ForceSecondary = true, replication.OnDSuspendIO, true
 		conf.Net.RRConflict = uint32(uuid.ASBRetryConnect)
 	}
-	s := &scene{saga: &saga{dice: &Rand{1}, guarded: true, comparesDisks: true}, reports: map[heardReport]bool{}}
+	s := &scene{clusterRun: &clusterRun{dice: &Rand{1}, guarded: true, comparesDisks: true}, reports: map[heardReport]bool{}}
 	s.inhabit(3, l.nodes, conf)
 	if l.unrecorded {
 		s.withoutRecords()
@@ -147,7 +147,7 @@ func (c sweepCase) play(log func(string)) (r result) {
 	s.Log, s.quiet = log, log == nil
 	r.fail = s.attempt(func() {
 		s.begin(true)
-		s.descent.begin(s.Nodes[0])
+		s.ancestry.begin(s.Nodes[0])
 		s.awaitRecord()
 		if s.user != s.Nodes[0] {
 			s.Do(s.Nodes[0], demotion)
@@ -160,7 +160,7 @@ func (c sweepCase) play(log func(string)) (r result) {
 		}
 		s.Run(10e6)
 		r.points = s.playWithFaults(c)
-		s.judge()
+		s.evaluate()
 	})
 	r.cover = s.Cover
 	return r
@@ -187,7 +187,7 @@ func (s *scene) playWithFaults(c sweepCase) (points int) {
 		}
 	}
 	s.received = func(to *Node, p *wire.Packet) {
-		if p.Code != wire.PPing && p.Code != wire.PPingAck && p.Code != wire.PStanding && (p.Code != wire.PVote || s.isNews(to, p)) {
+		if p.Code != wire.PPing && p.Code != wire.PPingAck && p.Code != wire.PPeerReport && (p.Code != wire.PVote || s.isNews(to, p)) {
 			point()
 		}
 	}
@@ -245,8 +245,8 @@ func (s *scene) halve(half nodes.Set) {
 	}
 }
 
-// patience is how long the story waits for a request. A node that is asked notices a loss within it.
-const patience = 3 * Second
+// requestTimeout is how long the story waits for a request. A node that is asked notices a loss within it.
+const requestTimeout = 3 * Second
 
 // tryPromotion promotes the node if the cluster allows it, as a promoter would.
 func (s *scene) tryPromotion(n *Node) {
@@ -258,7 +258,7 @@ func (s *scene) tryPromotion(n *Node) {
 		s.resuming[n] = s.resuming[n] && !r.OK()
 		s.wake()
 	})
-	s.Until(patience, func() bool { return r.Done })
+	s.Until(requestTimeout, func() bool { return r.Done })
 }
 
 // submit has the applications of a Primary make a request, and waits for its answer.
@@ -266,9 +266,9 @@ func (s *scene) submit(n *Node, op replication.Op, block, blocks int, fua bool) 
 	if n.Core == nil || !n.open() {
 		return
 	}
-	life := n.life
+	incarnation := n.incarnation
 	if r := n.vols[0].Submit(op, unit.Sector(block*unit.SectorsPerBit), blocks*unit.SectorsPerBit, fua, func(*operation) { s.wake() }); r != nil {
-		s.Until(patience, func() bool { return r.Done || n.life != life })
+		s.Until(requestTimeout, func() bool { return r.Done || n.incarnation != incarnation })
 	}
 }
 
@@ -280,10 +280,10 @@ func (s *scene) write(n *Node) {
 	s.submit(n, replication.OpWrite, s.block%sweepBlocks, 1, s.block%2 == 0)
 }
 
-// judge promotes whoever may be promoted: as the fault has left the cluster, and again with all nodes
+// evaluate promotes whoever may be promoted: as the fault has left the cluster, and again with all nodes
 // running and all disks attached. Each Primary reads the whole volume, which the oracle checks, and the
 // Primaries write in turn, which saga.answer checks. Then all is repaired, and has to become equal.
-func (s *scene) judge() {
+func (s *scene) evaluate() {
 	s.tracef("judging")
 	s.promoteAll()
 	s.endDiskErrors()

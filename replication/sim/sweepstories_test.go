@@ -284,7 +284,7 @@ func (s *scene) dropSecondVolume() {
 		n.vols[1].recreate(secondFirstDay)
 	}
 	s.promised, s.firstVolumePromised = false, true // The new volume begins without a record.
-	s.descent.parent[secondFirstDay], s.descent.truth[1] = 0, secondFirstDay
+	s.ancestry.parent[secondFirstDay], s.ancestry.truth[1] = 0, secondFirstDay
 	if wasPrimary {
 		s.write(s.user)
 	}
@@ -361,8 +361,8 @@ func (s *scene) upgrade(n *Node) {
 	if n.Core == nil {
 		return
 	}
-	life := n.life
-	if s.handOver(n); n.life == life {
+	incarnation := n.incarnation
+	if s.handOver(n); n.incarnation == incarnation {
 		s.crash(n)
 	}
 	s.within(Second, func() bool { return n.Core == nil || s.Joined(n) })

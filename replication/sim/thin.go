@@ -45,7 +45,7 @@ func (v *Volume) leaveOldData() {
 	}
 	v.n.w.Cover["a target with old data"]++
 	v.disk.flush(len(v.disk.cache))
-	v.disk.setSeal(0)
+	v.disk.setEpoch(0)
 	if v.sums != nil {
 		v.letSumsGo()
 		v.startSums()

@@ -117,7 +117,7 @@ func TestDeadSourceExcusesSplitBrainOnlyInItsVolume(t *testing.T) {
 
 // B loses its power with one write in its cache. Two other writes are not flushed either, but B's disks have them stable.
 func TestPowerCutExcusesOnlyTheWritesInItsCache(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		a, b := s.Nodes[nA], s.Nodes[nB]
 		s.primary(nA)
 		write := func(vol, block int) *operation {
@@ -130,7 +130,7 @@ func TestPowerCutExcusesOnlyTheWritesInItsCache(t *testing.T) {
 			v.disk.flush(len(v.disk.cache))
 		}
 		cached := write(0, 1)
-		(&saga{Cluster: s.Cluster}).kill(b, true)
+		(&clusterRun{Cluster: s.Cluster}).kill(b, true)
 
 		checkWithout := func(op *operation) {
 			data := a.vols[op.vol].disk.now.clone().data

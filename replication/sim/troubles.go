@@ -10,60 +10,60 @@ import (
 // trouble is something that happens to a node of a cluster.
 type trouble struct {
 	name string
-	do   func(s *saga, n *Node)
+	do   func(s *clusterRun, n *Node)
 }
 
 // troubles lists the faults, commands and repairs that a cluster run draws from.
 var troubles = []trouble{
-	{"link cut", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Cut() }},
-	{"link reset", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Reset() }},
-	{"one-way partition", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).CutTo(n) }},
-	{"node isolated", func(s *saga, n *Node) { s.isolate(n) }},
-	{"links of a node healed", func(s *saga, n *Node) { s.eachLink(n, (*link).Heal) }},
-	{"network healed", func(s *saga, _ *Node) { s.healAll() }},
-	{"all repaired", func(s *saga, _ *Node) { s.healAll(); s.restartAll(); s.attachAll() }},
-	{"slow network", (*saga).slowLink},
-	{"slow disk", (*saga).stuckDisk},
-	{"process paused", func(s *saga, n *Node) { n.Pause(s.dice.Between(1e6, 5e9)) }},
-	{"node killed", func(s *saga, n *Node) { s.kill(n, false) }},
-	{"power cut", func(s *saga, n *Node) { s.kill(n, true) }},
-	{"engine replaced", (*saga).killEngine},
-	{"nodes restarted", func(s *saga, _ *Node) { s.restartAll() }},
-	{"promotion", (*saga).promote},
-	{"switch-over", (*saga).switchOver},
-	{"disconnect", func(s *saga, n *Node) {
+	{"link cut", func(s *clusterRun, n *Node) { s.linkOf(n, s.other(n)).Cut() }},
+	{"link reset", func(s *clusterRun, n *Node) { s.linkOf(n, s.other(n)).Reset() }},
+	{"one-way partition", func(s *clusterRun, n *Node) { s.linkOf(n, s.other(n)).CutTo(n) }},
+	{"node isolated", func(s *clusterRun, n *Node) { s.isolate(n) }},
+	{"links of a node healed", func(s *clusterRun, n *Node) { s.eachLink(n, (*link).Heal) }},
+	{"network healed", func(s *clusterRun, _ *Node) { s.healAll() }},
+	{"all repaired", func(s *clusterRun, _ *Node) { s.healAll(); s.restartAll(); s.attachAll() }},
+	{"slow network", (*clusterRun).slowLink},
+	{"slow disk", (*clusterRun).stuckDisk},
+	{"process paused", func(s *clusterRun, n *Node) { n.Pause(s.dice.Between(1e6, 5e9)) }},
+	{"node killed", func(s *clusterRun, n *Node) { s.kill(n, false) }},
+	{"power cut", func(s *clusterRun, n *Node) { s.kill(n, true) }},
+	{"engine replaced", (*clusterRun).killEngine},
+	{"nodes restarted", func(s *clusterRun, _ *Node) { s.restartAll() }},
+	{"promotion", (*clusterRun).promote},
+	{"switch-over", (*clusterRun).switchOver},
+	{"disconnect", func(s *clusterRun, n *Node) {
 		n.Command(replication.Command{Kind: replication.CmdDisconnect, Peer: s.other(n).ID, Force: s.dice.Chance(0.3)})
 	}},
-	{"disconnect from all", (*saga).disconnectAll},
-	{"down", (*saga).down},
-	{"link lost at one end", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).loseAt(n) }},
-	{"connect", func(s *saga, _ *Node) { s.connectAll(nil) }},
-	{"detach", (*saga).detach},
-	{"disk fails", (*saga).failDisk},
-	{"invalidate", (*saga).invalidate},
-	{"peer removed and added", (*saga).remakePeer},
-	{"verify", func(s *saga, n *Node) {
+	{"disconnect from all", (*clusterRun).disconnectAll},
+	{"down", (*clusterRun).down},
+	{"link lost at one end", func(s *clusterRun, n *Node) { s.linkOf(n, s.other(n)).loseAt(n) }},
+	{"connect", func(s *clusterRun, _ *Node) { s.connectAll(nil) }},
+	{"detach", (*clusterRun).detach},
+	{"disk fails", (*clusterRun).failDisk},
+	{"invalidate", (*clusterRun).invalidate},
+	{"peer removed and added", (*clusterRun).remakePeer},
+	{"verify", func(s *clusterRun, n *Node) {
 		n.Command(replication.Command{Kind: replication.CmdVerify, Peer: s.other(n).ID, Stop: 256})
 	}},
-	{"outdate", func(s *saga, n *Node) { n.Command(replication.Command{Kind: replication.CmdOutdate}) }},
-	{"resync paused", (*saga).pauseResync},
-	{"I/O suspended", (*saga).suspendIO},
-	{"vote lost", (*saga).loseVote},
-	{"votes not stored", (*saga).breakVotes},
-	{"disk set back", (*saga).setBack},
-	{"disk replaced", (*saga).replaceDisk},
-	{"volume grown", (*saga).grow},
-	{"migration", (*saga).migrate},
-	{"attach", func(s *saga, _ *Node) { s.attachAll() }},
+	{"outdate", func(s *clusterRun, n *Node) { n.Command(replication.Command{Kind: replication.CmdOutdate}) }},
+	{"resync paused", (*clusterRun).pauseResync},
+	{"I/O suspended", (*clusterRun).suspendIO},
+	{"vote lost", (*clusterRun).loseVote},
+	{"votes not stored", (*clusterRun).breakVotes},
+	{"disk set back", (*clusterRun).setBack},
+	{"disk replaced", (*clusterRun).replaceDisk},
+	{"volume grown", (*clusterRun).grow},
+	{"migration", (*clusterRun).migrate},
+	{"attach", func(s *clusterRun, _ *Node) { s.attachAll() }},
 }
 
-func (s *saga) other(n *Node) *Node {
+func (s *clusterRun) other(n *Node) *Node {
 	return s.Nodes[(int(n.ID)+1+s.dice.Intn(len(s.Nodes)-1))%len(s.Nodes)]
 }
 
 // Try runs a command, and returns at the moment of the reply. Cluster.Try returns only at the next event. By then the
 // other nodes may have noticed the command's effect, and the next command could no longer race with it.
-func (s *saga) Try(n *Node, cmd replication.Command) *Pending {
+func (s *clusterRun) Try(n *Node, cmd replication.Command) *Pending {
 	r := n.Command(cmd)
 	r.then = append(r.then, func(*Pending) { s.wake() })
 	s.Until(60*Second, func() bool { return r.Done })
@@ -71,17 +71,17 @@ func (s *saga) Try(n *Node, cmd replication.Command) *Pending {
 }
 
 // wake has Until look at its condition before any time passes.
-func (s *saga) wake() { s.after(0, func() {}) }
+func (s *clusterRun) wake() { s.after(0, func() {}) }
 
 // disconnectAll is urbdadm disconnect: the node leaves its peers in order, one after the other.
-func (s *saga) disconnectAll(n *Node) {
+func (s *clusterRun) disconnectAll(n *Node) {
 	for _, o := range s.peersOf(n) {
 		s.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID, Stays: true})
 	}
 }
 
 // down is urbdadm down. It stops at the first step that is refused, as the daemon does.
-func (s *saga) down(n *Node) {
+func (s *clusterRun) down(n *Node) {
 	steps := []replication.Command{{Kind: replication.CmdSecondary}}
 	for _, o := range s.peersOf(n) {
 		steps = append(steps, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID})
@@ -89,29 +89,29 @@ func (s *saga) down(n *Node) {
 	for _, v := range n.vols {
 		steps = append(steps, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num)})
 	}
-	life := n.life
+	incarnation := n.incarnation
 	for _, step := range steps {
-		if s.resuming[n] || n.life != life {
+		if s.resuming[n] || n.incarnation != incarnation {
 			return
 		}
 		if r := s.Try(n, step); !r.OK() && r.Code != state.SSAlreadyStandAlone {
 			return
 		}
 	}
-	if n.life == life && !slices.Contains(s.inUse(), n) {
+	if n.incarnation == incarnation && !slices.Contains(s.inUse(), n) {
 		s.kill(n, false)
 	}
 }
 
-func (s *saga) slowLink(n *Node) {
+func (s *clusterRun) slowLink(n *Node) {
 	l := s.linkOf(n, s.other(n))
 	l.Min, l.Max = 1e6, s.dice.Between(5e6, 150e6)
 	s.after(s.dice.Between(1e9, 20e9), func() { l.Min, l.Max = 20e3, 300e3 })
 }
 
-func (s *saga) stuckDisk(n *Node) { n.vols[0].disk.stick(s.dice.Between(1e7, 5e9)) }
+func (s *clusterRun) stuckDisk(n *Node) { n.vols[0].disk.stick(s.dice.Between(1e7, 5e9)) }
 
-func (s *saga) kill(n *Node, power bool) {
+func (s *clusterRun) kill(n *Node, power bool) {
 	if n.Core == nil {
 		return
 	}
@@ -127,7 +127,7 @@ func (s *saga) kill(n *Node, power bool) {
 	n.exposed = nil
 }
 
-func (s *saga) killEngine(n *Node) {
+func (s *clusterRun) killEngine(n *Node) {
 	switch {
 	case n.Core == nil:
 	case s.resuming[n]:
@@ -152,14 +152,14 @@ func (s *saga) killEngine(n *Node) {
 }
 
 // handOver tells an engine to prepare for its replacement, and waits for the reply as long as a daemon does.
-func (s *saga) handOver(n *Node) {
+func (s *clusterRun) handOver(n *Node) {
 	r := n.Command(replication.Command{Kind: replication.CmdHandOver})
 	s.within(Second, func() bool { return r.Done })
 }
 
 // promote has a node try to become Primary. In a run that quorum does not guard, the operator makes sure that there is
 // no other Primary, and that the node or one of its peers has every answered write.
-func (s *saga) promote(n *Node) {
+func (s *clusterRun) promote(n *Node) {
 	if n.Core == nil || n.lacksVolume || slices.Contains(s.inUse(), n) {
 		return
 	}
@@ -177,14 +177,14 @@ func (s *saga) promote(n *Node) {
 	r := n.Command(replication.Command{Kind: replication.CmdPrimary})
 	s.Wait(200*Second, "the promotion is answered", func() bool { return r.Done })
 	for _, v := range n.vols {
-		if r.OK() && (others || !s.descent.stems(v.shown(), s.descent.truth[v.num])) {
+		if r.OK() && (others || !s.ancestry.descendsFrom(v.shown(), s.ancestry.truth[v.num])) {
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary})
 			return
 		}
 	}
 }
 
-func (s *saga) switchOver(n *Node) {
+func (s *clusterRun) switchOver(n *Node) {
 	for _, p := range s.inUse() {
 		if p.open() {
 			s.Until(20e6, func() bool { return p.vols[0].Busy() == 0 })
@@ -196,7 +196,7 @@ func (s *saga) switchOver(n *Node) {
 	s.promote(n)
 }
 
-func (s *saga) detach(n *Node) {
+func (s *clusterRun) detach(n *Node) {
 	if v := n.vols[s.dice.Intn(len(n.vols))]; n.Core != nil {
 		v.Detach(s.guarded && s.dice.Chance(0.3))
 	}
@@ -205,7 +205,7 @@ func (s *saga) detach(n *Node) {
 // spare reports whether the data of a node may be destroyed, because all others have them and can give them back. That
 // is not so while a link is broken, a disk fails, a daemon is paused, a handler refuses resyncs or another disk waits
 // for its invalidate.
-func (s *saga) spare(n *Node) bool {
+func (s *clusterRun) spare(n *Node) bool {
 	if slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && o.vols[0].awaitsInvalidation }) {
 		return false
 	}
@@ -214,30 +214,30 @@ func (s *saga) spare(n *Node) bool {
 }
 
 // forAWhile gives a command, and another one that undoes it some seconds later.
-func (s *saga) forAWhile(n *Node, do, undo replication.Command) {
-	life := n.life
+func (s *clusterRun) forAWhile(n *Node, do, undo replication.Command) {
+	incarnation := n.incarnation
 	n.Command(do)
 	s.after(s.dice.Between(1e6, 5e9), func() {
-		if n.life == life {
+		if n.incarnation == incarnation {
 			n.Command(undo)
 		}
 	})
 }
 
-func (s *saga) pauseResync(n *Node) {
+func (s *clusterRun) pauseResync(n *Node) {
 	peer := s.other(n).ID
 	s.forAWhile(n, replication.Command{Kind: replication.CmdPauseSync, Peer: peer}, replication.Command{Kind: replication.CmdResumeSync, Peer: peer})
 }
 
 // suspendIO suspends a node's I/O for a while. It does so only in runs without fencing, because resume-io also ends
 // the wait for a fence-peer handler.
-func (s *saga) suspendIO(n *Node) {
+func (s *clusterRun) suspendIO(n *Node) {
 	if s.Conf.Net.Fencing == replication.FPDontCare {
 		s.forAWhile(n, replication.Command{Kind: replication.CmdSuspendIO}, replication.Command{Kind: replication.CmdResumeIO})
 	}
 }
 
-func (s *saga) invalidate(n *Node) {
+func (s *clusterRun) invalidate(n *Node) {
 	if s.mayGiveUp(n) {
 		s.noteGivenUp(n)
 		accepted := s.Try(s.invalidation(n)).OK()
@@ -248,7 +248,7 @@ func (s *saga) invalidate(n *Node) {
 // remakePeer removes a peer from the configuration of n, and adds the peer again after a while. Only attached meta data
 // remember that an unconfigured peer counts for quorum. So an operator who relies on quorum does not do this on a node
 // that lacks a disk.
-func (s *saga) remakePeer(n *Node) {
+func (s *clusterRun) remakePeer(n *Node) {
 	o := s.other(n)
 	forgets := slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() < state.Inconsistent })
 	if n.Core == nil || n.paused > s.now || s.guarded && forgets || !s.delPeer(n, o) {
@@ -263,7 +263,7 @@ func (s *saga) remakePeer(n *Node) {
 // repair ends all faults, and fails the run unless the cluster gets back in sync. While it is not in sync, the
 // operator attaches disks, connects nodes, and repeats failed resyncs, verifies and resizes. The operator also decides
 // which of two Primaries stays, and which node gives way after a split brain.
-func (s *saga) repair() {
+func (s *clusterRun) repair() {
 	s.tracef("repair")
 	s.isRepairing = true
 	defer func() { s.isRepairing = false }()
@@ -292,10 +292,10 @@ func (s *saga) repair() {
 		s.resumeAll()
 		s.finishGrowth()
 	}
-	if s.promised && s.descent.everForked() {
+	if s.promised && s.ancestry.everForked() {
 		s.failf("the data generations have forked, although the nodes keep a record")
 	}
-	if slices.ContainsFunc(s.Nodes, func(n *Node) bool { return n.split || n.unrelated }) && !s.descent.everForked() {
+	if slices.ContainsFunc(s.Nodes, func(n *Node) bool { return n.split || n.unrelated }) && !s.ancestry.everForked() {
 		s.failf("split brain was reported, and there is none")
 	}
 	s.applications()
@@ -306,7 +306,7 @@ func (s *saga) repair() {
 }
 
 // endFaults repairs the links and the disks, and starts the nodes that are down.
-func (s *saga) endFaults() {
+func (s *clusterRun) endFaults() {
 	for _, n := range s.Nodes {
 		n.refusesResyncsUntil = 0
 	}
@@ -317,7 +317,7 @@ func (s *saga) endFaults() {
 
 // demoteRivals demotes a Primary that the other nodes have gone on without, and all Primaries if there are several.
 // Under a record it demotes only those Primaries that the promise leaves to an operator (see mayDemoteByForce).
-func (s *saga) demoteRivals() {
+func (s *clusterRun) demoteRivals() {
 	all := s.inUse()
 	for _, n := range all {
 		if (len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.mustGiveWay(n)) && s.mayDemoteByForce(n) {
@@ -328,21 +328,21 @@ func (s *saga) demoteRivals() {
 }
 
 // mustGiveWay reports whether the simulator knows a reason why a Primary may not go on.
-func (s *saga) mustGiveWay(n *Node) bool {
+func (s *clusterRun) mustGiveWay(n *Node) bool {
 	return s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToLostCandidate(n) || s.isLeftBehind(n) || s.roseWithoutRecord(n)
 }
 
 func isReplaced(d replication.DeviceStatus) bool { return d.Replaced }
 
 // isLeftBehind reports whether a node was one of two Primaries, and has heard that the other has gone on.
-func (s *saga) isLeftBehind(n *Node) bool {
+func (s *clusterRun) isLeftBehind(n *Node) bool {
 	// Only guarded runs keep track of partners.
 	wasOneOfTwo := s.partners[n] != nil || !s.guarded && s.Conf.Net.TwoPrimaries
 	return wasOneOfTwo && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
 }
 
 // isOvertaken reports whether the Primary n says that it was replaced, and another node really was promoted after n.
-func (s *saga) isOvertaken(n *Node) bool {
+func (s *clusterRun) isOvertaken(n *Node) bool {
 	roseLater := func(o *Node) bool { return s.roseAt[o] > s.roseAt[n] }
 	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, roseLater)
 }
@@ -350,31 +350,31 @@ func (s *saga) isOvertaken(n *Node) bool {
 // yieldsToLostCandidate reports whether the Primary n says that it was replaced, and another node has died or lost
 // quorum in the middle of a promotion since n was promoted. No node can know that such a promotion has not taken place
 // (rule Withdrawal).
-func (s *saga) yieldsToLostCandidate(n *Node) bool {
+func (s *clusterRun) yieldsToLostCandidate(n *Node) bool {
 	lostRising := func(o *Node) bool { return o != n && o.lostRisingAt > s.roseAt[n] }
 	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, lostRising)
 }
 
 // passed reports whether a disk has a generation that is neither the one that the applications of v see, nor one of its
 // ancestors. If v should have a disk and shows no generation, any child of the applications' generation counts.
-func (s *saga) passed(v *Volume) bool {
-	if _, known := s.descent.parent[v.found]; known && !v.attached && s.descent.forked(v.found, v.shown()) {
+func (s *clusterRun) passed(v *Volume) bool {
+	if _, known := s.ancestry.parent[v.found]; known && !v.attached && s.ancestry.forked(v.found, v.shown()) {
 		return true // The node's own disk has diverged, so its attach is refused.
 	}
 	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
 		gen := o.vols[v.num].gen()
-		return gen != 0 && !s.descent.stems(v.shown(), gen) || gen == 0 && o == v.n && !s.client(o) && s.descent.hasChild(v.shown())
+		return gen != 0 && !s.ancestry.descendsFrom(v.shown(), gen) || gen == 0 && o == v.n && !s.client(o) && s.ancestry.hasChild(v.shown())
 	})
 }
 
 // loses tells whether n has to discard its data when it connects to o.
-func (s *saga) loses(n, o *Node) bool {
+func (s *clusterRun) loses(n, o *Node) bool {
 	winner := slices.IndexFunc(s.Nodes, s.whole)
 	if winner < 0 {
 		return false
 	}
 	forked := func(a, b *Node) bool {
-		return slices.ContainsFunc(a.vols, func(v *Volume) bool { return s.descent.forked(v.gen(), b.vols[v.num].gen()) })
+		return slices.ContainsFunc(a.vols, func(v *Volume) bool { return s.ancestry.forked(v.gen(), b.vols[v.num].gen()) })
 	}
 	// If no write was answered on either side of a fork, that node may be from before the fork. It joins no side as long
 	// as neither is UpToDate, so the operator has to choose one.
@@ -388,18 +388,18 @@ func (s *saga) loses(n, o *Node) bool {
 }
 
 // whole reports whether each disk of n is consistent and, checked by its generation, has every answered write.
-func (s *saga) whole(n *Node) bool {
-	return !slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() < state.Outdated || !s.descent.good(v) })
+func (s *clusterRun) whole(n *Node) bool {
+	return !slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() < state.Outdated || !s.ancestry.good(v) })
 }
 
 // giveUpVolumes resolves a split brain volume by volume, if no node has the answered writes of all volumes.
-func (s *saga) giveUpVolumes() {
+func (s *clusterRun) giveUpVolumes() {
 	if s.Conf.Volumes == 1 || slices.ContainsFunc(s.Nodes, s.whole) {
 		return
 	}
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
-			if s.descent.forked(v.gen(), s.descent.truth[v.num]) {
+			if s.ancestry.forked(v.gen(), s.ancestry.truth[v.num]) {
 				s.giveUp(n, v)
 			}
 		}
@@ -408,7 +408,7 @@ func (s *saga) giveUpVolumes() {
 
 // giveUp invalidates a volume. As in DRBD, the command is refused while the connected peers have no data for the
 // volume. giveUp then disconnects the node and tries again.
-func (s *saga) giveUp(n *Node, v *Volume) {
+func (s *clusterRun) giveUp(n *Node, v *Volume) {
 	invalidate := replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num)}
 	if s.Try(n, invalidate); n.Core == nil || v.Disk() <= state.Inconsistent {
 		return
@@ -421,11 +421,11 @@ func (s *saga) giveUp(n *Node, v *Volume) {
 
 // giveWay demotes a replaced Primary by force a moment after its core has asked for the demotion, as the daemon does
 // under force-secondary.
-func (s *saga) giveWay(n *Node, byRecord bool) {
-	life, roseAt := n.life, s.roseAt[n]
+func (s *clusterRun) giveWay(n *Node, byRecord bool) {
+	incarnation, roseAt := n.incarnation, s.roseAt[n]
 	s.after(s.dice.Between(1e5, 5e7), func() {
-		if n.life == life && s.roseAt[n] == roseAt && s.givesWayByItself(n) && (!byRecord || n.saysReplaced()) {
-			s.judgeGivingWay(n)
+		if n.incarnation == incarnation && s.roseAt[n] == roseAt && s.givesWayByItself(n) && (!byRecord || n.saysReplaced()) {
+			s.checkGivingWay(n)
 			s.Cover["a replaced Primary gave way by itself"]++
 			s.resuming[n] = false
 			n.Command(replication.Command{Kind: replication.CmdSecondary, Force: true})

@@ -13,11 +13,11 @@ import (
 // brain, the run fails.
 type truths struct {
 	w    *World
-	vols map[uint16]*schism
+	vols map[uint16]*divergedOracles
 }
 
-// schism is the state of one volume's oracles. The arrays are indexed by node-id.
-type schism struct {
+// divergedOracles is the state of one volume's oracles. The arrays are indexed by node-id.
+type divergedOracles struct {
 	of      [2]*Oracle
 	parted  uint64  // This is the oracles' clock when each node got its own oracle.
 	met     [2]bool // The node has connected to the other node again.
@@ -25,7 +25,7 @@ type schism struct {
 	through [2]bool // The node has no disk, so its applications see the other node's data.
 	decided bool    // There was a split brain, and it has been resolved.
 	ruled   [2]bool // The node has been Primary since the nodes parted.
-	lives   [2]int  // The value of Node.run when the nodes parted.
+	runs    [2]int  // The value of Node.run when the nodes parted.
 	began   [2]bool // The node has begun a generation since the nodes parted.
 
 	syncUUID [2]uint64 // This is the node's current UUID when it last left WFSyncUUID.
@@ -37,12 +37,12 @@ type schism struct {
 }
 
 func newTruths(p *Pair) *truths {
-	t := &truths{w: p.World, vols: map[uint16]*schism{}}
+	t := &truths{w: p.World, vols: map[uint16]*divergedOracles{}}
 	p.oracle.two = true
 	for _, v := range p.A.vols {
 		o := newOracle()
 		o.common = p.oracle.common
-		t.vols[v.num] = &schism{of: [2]*Oracle{o, o}}
+		t.vols[v.num] = &divergedOracles{of: [2]*Oracle{o, o}}
 	}
 	return t
 }
@@ -73,7 +73,7 @@ func (v *Volume) second() *Oracle {
 	return nil
 }
 
-func (x *schism) apart() bool { return x.of[0] != x.of[1] }
+func (x *divergedOracles) apart() bool { return x.of[0] != x.of[1] }
 
 // begun tells the volume's oracle that a request has begun. If the nodes have connected again but still have separate
 // oracles, the other node's oracle expects a write too, and a read is not checked.
@@ -168,11 +168,11 @@ func (t *truths) arrivesLate(n *Node, p *wire.Packet, data []uint64) {
 }
 
 // split gives the nodes an oracle each.
-func (x *schism) split(t *truths) {
+func (x *divergedOracles) split(t *truths) {
 	if !x.apart() {
 		x.of[1], x.parted, x.decided, x.began = x.of[0].clone(), t.w.oracle.clock, false, [2]bool{}
 		for i, n := range t.w.Nodes {
-			x.ruled[i], x.lives[i] = n.Core != nil && n.Core.Primary() || n.exposed != nil, n.life
+			x.ruled[i], x.runs[i] = n.Core != nil && n.Core.Primary() || n.exposed != nil, n.incarnation
 		}
 	}
 }
@@ -233,7 +233,7 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 				// In two cases the peer counts as having been Primary too. A restarted node does not know which writes
 				// it had answered before. A node without a disk uses the peer's data, while its own detached disk may
 				// have other data.
-				if n.life != x.lives[n.ID] || x.through[n.ID] && x.began[n.ID] {
+				if n.incarnation != x.runs[n.ID] || x.through[n.ID] && x.began[n.ID] {
 					x.ruled[1-n.ID] = true
 				}
 			}

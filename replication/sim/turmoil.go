@@ -11,15 +11,15 @@ import (
 func (s *Story) turmoil(chapter int) {
 	s.dice = s.diceOf(1<<40 + chapter)
 	for range 20 + s.dice.Intn(60) {
-		if s.Looks > 0 && s.look >= s.Looks {
+		if s.Steps > 0 && s.stepCount >= s.Steps {
 			break
 		}
-		s.look++
-		if s.muted[s.look] {
+		s.stepCount++
+		if s.muted[s.stepCount] {
 			continue
 		}
-		s.dice = s.diceOf(s.look)
-		if s.look%3 == 0 {
+		s.dice = s.diceOf(s.stepCount)
+		if s.stepCount%3 == 0 {
 			s.covered()
 		}
 		s.know()
@@ -27,7 +27,7 @@ func (s *Story) turmoil(chapter int) {
 			s.applications()
 			s.Run(s.dice.Between(0, 3e6))
 		}
-		s.rotSummedBlocks()
+		s.corruptChecksummedBlocks()
 		s.secondPrimary()
 		s.remake()
 		switch {
@@ -50,7 +50,7 @@ func (s *Story) diceOf(n int) *Rand {
 
 // more adds to a configuration a random choice of the options that only full runs have.
 func (c *PairConfig) more(r *Rand) {
-	c.Seen = &replication.Seen{}
+	c.Seen = &replication.Coverage{}
 	if r.Chance(0.2) {
 		c.Net.IntegrityAlg = "crc32c"
 	}
@@ -115,7 +115,7 @@ func Faults() (names []string) {
 }
 
 // alone ends all disk errors before a network fault begins, because the two together may lose data.
-func (s *Story) alone() { s.mendDisks() }
+func (s *Story) alone() { s.endDiskErrors() }
 
 // later schedules f for a random time between 1 ms and d ns from now.
 func (s *Story) later(d int64, f func()) { s.after(s.dice.Between(1e6, d), f) }
@@ -160,7 +160,7 @@ func (s *Story) fillUp(v *Volume) {
 // blackout cuts the power of both nodes at once. Flushed writes have to survive.
 func (s *Story) blackout() {
 	s.know()
-	s.mendDisks()
+	s.endDiskErrors()
 	if s.Conf.Volatile {
 		s.lostCache(s.A)
 		s.lostCache(s.B)

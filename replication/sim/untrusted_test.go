@@ -5,9 +5,9 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/session"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
@@ -148,7 +148,7 @@ type forger struct {
 	to     int
 	report record.Report // The last honest one.
 	serial uint64
-	tally  []byte // The last one that the server has told.
+	alSeq  []byte // The last one that the server has told.
 }
 
 func (f *forger) send(stream wire.Stream, k wire.Packet) {
@@ -161,8 +161,8 @@ func (f *forger) send(stream wire.Stream, k wire.Packet) {
 	n.step(&ev)
 }
 
-func (f *forger) sendState(s standing.Standing, role state.Role, repl state.Repl) {
-	f.send(wire.Data, wire.Packet{Code: wire.PStanding, Bytes: s.Encode()})
+func (f *forger) sendState(s peerreport.Report, role state.Role, repl state.Repl) {
+	f.send(wire.Data, wire.Packet{Code: wire.PPeerReport, Bytes: s.Encode()})
 	word := wire.StateWord(0).WithRole(uint8(role)).WithConn(uint8(repl)).WithDisk(uint8(s.Disk))
 	f.send(wire.Data, wire.Packet{Code: wire.PState, State: word})
 }
@@ -188,16 +188,16 @@ var forgeries = map[string]func(f *forger){
 	"a write": func(f *forger) { f.send(wire.Data, wire.Packet{Code: wire.PData, DataLen: 4096, Sector: 4088, Seq: 1}) },
 	"a trim":  func(f *forger) { f.send(wire.Data, wire.Packet{Code: wire.PTrim, Size: 1 << 20, Seq: 1}) },
 	"a disk": func(f *forger) {
-		f.sendState(standing.Standing{Disk: state.Inconsistent, Size: f.Conf.Sectors}, state.Secondary, state.Established)
+		f.sendState(peerreport.Report{Disk: state.Inconsistent, Size: f.Conf.Sectors}, state.Secondary, state.Established)
 	},
 	"the role Primary": func(f *forger) {
-		f.sendState(standing.Standing{Flags: standing.Primary | standing.Leads, Shown: 0x1234}, state.Primary, state.Established)
+		f.sendState(peerreport.Report{Flags: peerreport.Primary | peerreport.Leads, Shown: 0x1234}, state.Primary, state.Established)
 	},
-	"the state Ahead": func(f *forger) { f.sendState(standing.Standing{}, state.Secondary, state.Ahead) },
+	"the state Ahead": func(f *forger) { f.sendState(peerreport.Report{}, state.Secondary, state.Ahead) },
 	"newer data": func(f *forger) {
 		f.sendReport(func(r *record.Report) { r.Mesh |= nodes.Of(nE) })
 		gen := f.vol(f.to).gen()
-		f.sendState(standing.Standing{Superseded: gen, Queued: gen}, state.Secondary, state.Established)
+		f.sendState(peerreport.Report{Superseded: gen, Queued: gen}, state.Secondary, state.Established)
 	},
 	"a size": func(f *forger) {
 		f.send(wire.Data, wire.Packet{Code: wire.PSizes, Sizes: &wire.Sizes{DSize: 8, USize: 8, CSize: 8, MaxBioSize: 4096}})
@@ -206,16 +206,16 @@ var forgeries = map[string]func(f *forger){
 		f.send(wire.Data, wire.Packet{Code: wire.PProtocolUpdate, Volume: wire.VolumeNone, Protocol: &wire.Protocol{Protocol: 1}})
 	},
 	"a later sequence number": func(f *forger) {
-		tally := append(make([]byte, 24), f.tally[:24]...)
-		tally[24+8] = 1
-		f.send(wire.Data, wire.Packet{Code: wire.PTally, Bytes: append(tally, 0, 0, 0, 0)})
+		alSeq := append(make([]byte, 24), f.alSeq[:24]...)
+		alSeq[24+8] = 1
+		f.send(wire.Data, wire.Packet{Code: wire.PALSeq, Bytes: append(alSeq, 0, 0, 0, 0)})
 	},
 	"a later record": func(f *forger) {
 		f.sendReport(func(r *record.Report) { r.Newest.Number, r.Newest.Gen = r.Newest.Number+9, 0x1234 })
 	},
 	"the last term": func(f *forger) { f.sendReport(func(r *record.Report) { r.Promised = ^record.Term(0) }) },
 	"a later term":  func(f *forger) { f.sendReport(func(r *record.Report) { r.Promised += 1 << 40 }) },
-	"the end":       func(f *forger) { f.sendReport(func(r *record.Report) { r.Ended = r.Newest.Lineage }) },
+	"the end":       func(f *forger) { f.sendReport(func(r *record.Report) { r.Ended = r.Newest.Incarnation }) },
 	"a later count": func(f *forger) { f.sendReport(func(r *record.Report) { r.Seen.Count += 1 << 50 }) },
 	"no loyalty":    func(f *forger) { f.sendReport(func(r *record.Report) { r.Loyal = false }) },
 	"a resize": func(f *forger) {
@@ -239,7 +239,7 @@ func TestWitnessChangesNothing(t *testing.T) {
 	for name, forge := range forgeries {
 		t.Run(name, func(t *testing.T) {
 			for _, hasPrimary := range []bool{false, true} {
-				playUnmended(t, 3, func(s *stage) { s.withstand(forge, hasPrimary) }, witnessed)
+				playWithoutRecovery(t, 3, func(s *stage) { s.withstand(forge, hasPrimary) }, witnessed)
 			}
 		})
 	}
@@ -255,8 +255,8 @@ func (s *stage) withstand(forge func(*forger), hasPrimary bool) {
 		switch from, to := way.from.node.ID, way.to.node.ID; {
 		case to == nC:
 			s.expect(k.DataLen == 0, "the witness gets data in a %v", k.Code)
-			if k.Code == wire.PTally {
-				forgers[from].tally = append([]byte(nil), k.Bytes...)
+			if k.Code == wire.PALSeq {
+				forgers[from].alSeq = append([]byte(nil), k.Bytes...)
 			}
 		case from == nC && k.Code == wire.PVote:
 			forgers[to].report, forgers[to].serial, _ = record.DecodeReport(k.Bytes)
@@ -330,7 +330,7 @@ func TestWitnessInRandomTroubles(t *testing.T) {
 				s.Try(n, deposing)
 			}
 		}
-		s.mend()
+		s.endFaults()
 		s.Run(5 * Second)
 		s.kill(nA)
 		s.Run(5 * Second)

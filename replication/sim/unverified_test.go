@@ -11,10 +11,10 @@ import (
 // These scenarios corrupt a block, or let it differ, on a disk whose checksums a crash has made hints.
 
 const (
-	inDoubt      = 40
-	rotGetsPast  = "checksums: corruption gets past, and no good copy is in reach"
-	copyIsTaken  = "checksums: a block is taken from the target of a resync"
-	pagesAreKept = 65 * Second // The pages of all earlier writes are stored by then.
+	unverified         = 40
+	corruptionGetsPast = "checksums: corruption gets past, and no good copy is in reach"
+	copyIsTaken        = "checksums: a block is taken from the target of a resync"
+	pagesAreKept       = 65 * Second // The pages of all earlier writes are stored by then.
 )
 
 func allKeepSums(s *stage) {
@@ -31,7 +31,7 @@ func allKeepSums(s *stage) {
 	}
 }
 
-func playInDoubt(t *testing.T, story func(*stage), setups ...setup) {
+func playUnverified(t *testing.T, story func(*stage), setups ...setup) {
 	for _, l := range []verifiedLayout{
 		{"pair", 2, 2, nil},
 		{"two disks and a tie-breaker", 3, 2, []setup{majority, clients(nC)}},
@@ -40,14 +40,14 @@ func playInDoubt(t *testing.T, story func(*stage), setups ...setup) {
 		t.Run(l.name, func(t *testing.T) {
 			play(t, l.nodes, func(s *stage) {
 				s.primary(nA)
-				s.write(nA, inDoubt-2, 5)
+				s.write(nA, unverified-2, 5)
 				story(s)
 			}, append(append(l.setups, setups...), allKeepSums)...)
 		})
 	}
 }
 
-func (s *stage) rots(n int) { s.vol(n).disk.rot(inDoubt*unit.SectorsPerBit + 5) }
+func (s *stage) corrupts(n int) { s.vol(n).disk.corruptSector(unverified*unit.SectorsPerBit + 5) }
 
 func (s *stage) startAll() {
 	for n := range s.Nodes {
@@ -59,16 +59,16 @@ func (s *stage) isWhole() {
 	s.await("equal disks", func() bool { return s.Quiet() && s.InSync() })
 }
 
-// hasNoRot has a Primary read the block, and demands that no corruption was served or sent, and that none is left.
-func (s *stage) hasNoRot() {
+// hasNoCorruption has a Primary read the block, and demands that no corruption was served or sent, and that none is left.
+func (s *stage) hasNoCorruption() {
 	s.isWhole()
 	if !s.Nodes[nA].Core.Primary() {
 		s.primary(nA)
 	}
-	s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+	s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 	s.Run(10 * Second)
-	s.expect(s.Cover[rotGetsPast] == 0, "corruption has left a disk")
-	s.expect(len(s.vol(nA).disk.rotten)+len(s.vol(nB).disk.rotten) == 0, "the corruption is not repaired")
+	s.expect(s.Cover[corruptionGetsPast] == 0, "corruption has left a disk")
+	s.expect(len(s.vol(nA).disk.corrupt)+len(s.vol(nB).disk.corrupt) == 0, "the corruption is not repaired")
 }
 
 // resumesBesidePeer promotes A again after the handshake with B, as its daemon does.
@@ -77,26 +77,26 @@ func (s *stage) resumesBesidePeer() {
 	s.await("the Primary", func() bool { s.resumeAll(); return s.Nodes[nA].Core.Primary() && s.Nodes[nA].open() })
 }
 
-func TestCrashedDaemonSpreadsNoRot(t *testing.T) {
-	playInDoubt(t, func(s *stage) {
-		s.rots(nA)
+func TestCrashedDaemonSpreadsNoCorruption(t *testing.T) {
+	playUnverified(t, func(s *stage) {
+		s.corrupts(nA)
 		s.replaceEngine(s.Nodes[nA])
 		s.resumesBesidePeer()
-		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
-		s.hasNoRot()
+		s.ends(s.submit(nA, replication.OpRead, unverified), 0)
+		s.hasNoCorruption()
 	}, slowly)
 }
 
-func TestPowerCutOfAllSpreadsNoRot(t *testing.T) {
+func TestPowerCutOfAllSpreadsNoCorruption(t *testing.T) {
 	for name, n := range map[string]int{"on the Primary": nA, "on a Secondary": nB} {
 		t.Run(name, func(t *testing.T) {
-			playInDoubt(t, func(s *stage) {
+			playUnverified(t, func(s *stage) {
 				s.Run(pagesAreKept)
-				s.write(nA, inDoubt+1, 1)
+				s.write(nA, unverified+1, 1)
 				s.powerOffAll()
-				s.rots(n)
+				s.corrupts(n)
 				s.startAll()
-				s.hasNoRot()
+				s.hasNoCorruption()
 			})
 		})
 	}
@@ -105,23 +105,23 @@ func TestPowerCutOfAllSpreadsNoRot(t *testing.T) {
 func TestBadSectorAfterAPowerCutStallsNoResync(t *testing.T) {
 	for name, n := range map[string]int{"on the Primary": nA, "on a Secondary": nB} {
 		t.Run(name, func(t *testing.T) {
-			playInDoubt(t, func(s *stage) {
+			playUnverified(t, func(s *stage) {
 				s.powerOffAll()
-				s.spoil(n, inDoubt)
+				s.spoil(n, unverified)
 				s.startAll()
 				s.isWhole()
 				s.primary(nA)
-				s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+				s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 			})
 		})
 	}
 }
 
 func TestSurvivorsBadSectorInAnUnwrittenBlockStallsNoResync(t *testing.T) {
-	playInDoubt(t, func(s *stage) {
+	playUnverified(t, func(s *stage) {
 		s.powerOff(nA)
 		s.Run(30 * Second)
-		s.spoil(nB, inDoubt+20)
+		s.spoil(nB, unverified+20)
 		s.start(nA)
 		if len(s.Nodes) > 2 && !s.client(s.Nodes[nC]) {
 			s.primary(nB) // A third disk in sync has the block that counts, and only a Primary can repair from it.
@@ -136,26 +136,26 @@ func TestOlderCopyLoses(t *testing.T) {
 		s.replaceEngine(s.Nodes[nA])
 		s.healAll()
 		s.resumesBesidePeer()
-		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 		s.isWhole()
-		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 		s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
 	}
 	t.Run("after the source has gone on alone", func(t *testing.T) {
-		playInDoubt(t, func(s *stage) {
+		playUnverified(t, func(s *stage) {
 			s.Run(pagesAreKept)
 			s.leave(nB, nA)
-			s.write(nA, inDoubt, 1)
+			s.write(nA, unverified, 1)
 			s.do(nB, command{Kind: replication.CmdConnect, Peer: nA})
 			s.link(nA, nB).Cut()
 			losesAfterCrash(s)
 		})
 	})
 	t.Run("under protocol A", func(t *testing.T) {
-		playInDoubt(t, func(s *stage) {
+		playUnverified(t, func(s *stage) {
 			s.Run(pagesAreKept)
 			s.link(nA, nB).Cut()
-			s.ends(s.submit(nA, replication.OpWrite, inDoubt), 0)
+			s.ends(s.submit(nA, replication.OpWrite, unverified), 0)
 			losesAfterCrash(s)
 		}, async, func(s *stage) {
 			s.prepare = func() {
@@ -166,9 +166,9 @@ func TestOlderCopyLoses(t *testing.T) {
 		})
 	})
 	t.Run("after the target has lost its cache", func(t *testing.T) {
-		playInDoubt(t, func(s *stage) {
+		playUnverified(t, func(s *stage) {
 			s.Run(pagesAreKept)
-			s.ends(s.submit(nA, replication.OpWrite, inDoubt), 0)
+			s.ends(s.submit(nA, replication.OpWrite, unverified), 0)
 			s.vol(nB).disk.cache = nil
 			s.powerOff(nB)
 			s.start(nB)
@@ -181,10 +181,10 @@ func TestOlderCopyLoses(t *testing.T) {
 func TestAThirdDiskKeepsNoWriteThatTheOthersDrop(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nB)
-		s.ends(s.vol(nB).Submit(replication.OpWrite, inDoubt*unit.SectorsPerBit, unit.SectorsPerBit, false, nil), 0)
+		s.ends(s.vol(nB).Submit(replication.OpWrite, unverified*unit.SectorsPerBit, unit.SectorsPerBit, false, nil), 0)
 		s.Run(pagesAreKept)
-		s.write(nB, inDoubt+1, 1) // Its flush makes the page stable.
-		write := s.vol(nB).Submit(replication.OpWrite, inDoubt*unit.SectorsPerBit, 1, false, nil)
+		s.write(nB, unverified+1, 1) // Its flush makes the page stable.
+		write := s.vol(nB).Submit(replication.OpWrite, unverified*unit.SectorsPerBit, 1, false, nil)
 		has := func(n int) bool { return s.vol(n).disk.now.data[write.sector] == write.valueOf(write.sector) }
 		s.await("the write on A and C", func() bool { return has(nA) && has(nC) })
 		s.vol(nB).disk.cache, s.vol(nB).disk.flying = nil, nil
@@ -192,7 +192,7 @@ func TestAThirdDiskKeepsNoWriteThatTheOthersDrop(t *testing.T) {
 		s.link(nA, nC).Cut()
 		s.link(nA, nB).Reset()
 		s.cut(nB, nC)
-		s.vol(nA).sums.forget(inDoubt) // As a write of a part of a block may have it do.
+		s.vol(nA).sums.forget(unverified) // As a write of a part of a block may have it do.
 		s.start(nB)
 		s.Run(30 * Second)
 		s.healAll()
@@ -203,7 +203,7 @@ func TestAThirdDiskKeepsNoWriteThatTheOthersDrop(t *testing.T) {
 
 // In this run the target of a resync gets the name of its source's generation without the data.
 func TestOlderCopyLosesUnderTheSameGeneration(t *testing.T) {
-	if l := Live(Options{Seed: 945, Checksums: true, Level: 124}); l.Fail != nil {
+	if l := RunPair(Options{Seed: 945, Checksums: true, Level: 124}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
 }
@@ -212,17 +212,17 @@ func TestOlderCopyLosesUnderTheSameGeneration(t *testing.T) {
 func TestOlderCopyLosesBesideAThirdWriter(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nC)
-		s.write(nC, inDoubt, 1)
+		s.write(nC, unverified, 1)
 		s.Run(pagesAreKept)
 		s.link(nC, nA).Cut()
-		write := s.vol(nC).Submit(replication.OpWrite, inDoubt*unit.SectorsPerBit, 1, false, nil)
+		write := s.vol(nC).Submit(replication.OpWrite, unverified*unit.SectorsPerBit, 1, false, nil)
 		s.await("the write on B", func() bool { return s.vol(nB).disk.now.data[write.sector] == write.valueOf(write.sector) })
 		s.cut(nA, nB)
 		s.ends(write, 0)
 		s.ends(s.vol(nC).Submit(replication.OpFlush, 0, 0, false, nil), 0)
 		s.heal(nA, nB, nC)
 		s.isWhole()
-		s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+		s.ends(s.submit(nC, replication.OpRead, unverified), 0)
 		s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
 	}, majority, clients(nC), allKeepSums)
 }
@@ -231,21 +231,21 @@ func TestOlderCopyLosesBesideAThirdWriter(t *testing.T) {
 func TestBlockThatWasReadStaysAsItIs(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.primary(nA)
-		s.write(nA, inDoubt, 1)
+		s.write(nA, unverified, 1)
 		s.Run(pagesAreKept)
 		s.link(nA, nB).Cut()
-		s.submit(nA, replication.OpWrite, inDoubt)
+		s.submit(nA, replication.OpWrite, unverified)
 		s.Run(50e6)
 		s.powerOffAll()
 		s.start(nA)
 		s.Do(s.Nodes[nA], command{Kind: replication.CmdPrimary, Force: true})
-		seen := s.vol(nA).disk.now.data[inDoubt*unit.SectorsPerBit]
-		s.expect(seen != s.vol(nB).disk.now.data[inDoubt*unit.SectorsPerBit], "the copies are equal")
-		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		seen := s.vol(nA).disk.now.data[unverified*unit.SectorsPerBit]
+		s.expect(seen != s.vol(nB).disk.now.data[unverified*unit.SectorsPerBit], "the copies are equal")
+		s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 		s.start(nB)
 		s.healAll()
 		s.are(state.UpToDate, nA, nB)
 		s.isWhole()
-		s.expect(s.vol(nA).disk.now.data[inDoubt*unit.SectorsPerBit] == seen, "the block has changed")
+		s.expect(s.vol(nA).disk.now.data[unverified*unit.SectorsPerBit] == seen, "the block has changed")
 	}, noCaches, allKeepSums)
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -16,7 +16,7 @@ func roomElsewhere(s *stage) { s.Conf.Sectors = (otherExtent + 200) * unit.Secto
 
 // playApart plays a story after the unverified block has been written, and has left the activity logs of A and B.
 func playApart(t *testing.T, story func(*stage), setups ...setup) {
-	playInDoubt(t, func(s *stage) {
+	playUnverified(t, func(s *stage) {
 		s.secondary(nA)
 		s.Run(pagesAreKept)
 		for _, n := range []int{nA, nB} {
@@ -33,22 +33,22 @@ func playApart(t *testing.T, story func(*stage), setups ...setup) {
 // hasThirdDisk reports whether C has a disk.
 func (s *stage) hasThirdDisk() bool { return len(s.Nodes) > 2 && !s.client(s.Nodes[nC]) }
 
-// rotsInDoubt corrupts the block without a checksum on the disk of n, and on a third disk, which then has nothing to say.
-func (s *stage) rotsInDoubt(n int) {
+// corruptsUnverified corrupts the block without a checksum on the disk of n, and on a third disk, which then has nothing to say.
+func (s *stage) corruptsUnverified(n int) {
 	if s.hasThirdDisk() {
-		s.vol(nC).sums.forget(inDoubt)
+		s.vol(nC).sums.forget(unverified)
 	}
-	s.vol(n).sums.forget(inDoubt)
-	s.rots(n)
+	s.vol(n).sums.forget(unverified)
+	s.corrupts(n)
 }
 
 // readsDuringResync reads the unverified block on A while a resync runs between A and B.
 func (s *stage) readsDuringResync() {
 	isRunning := func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() }
 	s.await("a resync", isRunning)
-	s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+	s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 	s.expect(isRunning(), "the resync has ended too early")
-	s.expect(s.Cover[rotGetsPast] == 0, "corruption is served")
+	s.expect(s.Cover[corruptionGetsPast] == 0, "corruption is served")
 }
 
 func TestPrimaryAsksItsTargetAboutACleanBlock(t *testing.T) {
@@ -89,11 +89,11 @@ func TestPrimaryAsksItsTargetAboutACleanBlock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			playApart(t, func(s *stage) {
 				story(s)
-				s.rotsInDoubt(nA)
+				s.corruptsUnverified(nA)
 				s.link(nA, nB).Heal() // So A is the source, and not C.
 				s.readsDuringResync()
 				s.healAll()
-				s.hasNoRot()
+				s.hasNoCorruption()
 			})
 		})
 	}
@@ -102,12 +102,12 @@ func TestPrimaryAsksItsTargetAboutACleanBlock(t *testing.T) {
 func TestPrimaryAsksItsTargetAfterAResize(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.primary(nA)
-		s.write(nA, inDoubt, 1)
+		s.write(nA, unverified, 1)
 		s.resize(nA, 2*allSectors, false)
 		s.await("a resync", func() bool { return s.peer(nB, nA).Repl.Syncing() })
-		s.rotsInDoubt(nA)
+		s.corruptsUnverified(nA)
 		s.readsDuringResync()
-		s.hasNoRot()
+		s.hasNoCorruption()
 	}, roomy, slowly, allKeepSums)
 }
 
@@ -121,19 +121,19 @@ func TestPrimaryAsksItsSourceAboutACleanBlock(t *testing.T) {
 		s.link(nA, nB).Heal()
 		s.syncs(nB, nA)
 		s.primary(nA)
-		s.vol(nA).sums.forget(inDoubt)
-		s.rots(nA)
+		s.vol(nA).sums.forget(unverified)
+		s.corrupts(nA)
 		s.readsDuringResync()
 		s.healAll()
-		s.hasNoRot()
+		s.hasNoCorruption()
 	})
 }
 
 // C has got the corruption while B was away, and is away when A finds it out. The repair has to reach C too.
-func TestMendOfACleanBlockReachesAThirdDisk(t *testing.T) {
-	playUnmended(t, 3, func(s *stage) {
+func TestRepairOfACleanBlockReachesAThirdDisk(t *testing.T) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		s.primary(nA)
-		s.write(nA, inDoubt, 1)
+		s.write(nA, unverified, 1)
 		s.Run(pagesAreKept)
 		s.secondary(nA)
 		for _, n := range []int{nA, nB} {
@@ -144,18 +144,18 @@ func TestMendOfACleanBlockReachesAThirdDisk(t *testing.T) {
 		s.primary(nA)
 		s.isolate(s.Nodes[nB])
 		s.write(nA, otherExtent, 100)
-		s.vol(nA).sums.forget(inDoubt)
-		s.rots(nA)
+		s.vol(nA).sums.forget(unverified)
+		s.corrupts(nA)
 		s.do(nC, command{Kind: replication.CmdInvalidate})
 		s.are(state.UpToDate, nC)
 		s.isolate(s.Nodes[nC])
 		s.Run(30 * Second)
 		s.link(nA, nB).Heal()
 		s.await("a resync", func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() })
-		s.submit(nA, replication.OpRead, inDoubt)
+		s.submit(nA, replication.OpRead, unverified)
 		s.are(state.UpToDate, nB)
 		s.Run(30 * Second)
-		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 		before := s.written(nC)
 		s.healAll()
 		s.isWhole()
@@ -164,37 +164,37 @@ func TestMendOfACleanBlockReachesAThirdDisk(t *testing.T) {
 }
 
 // The crash of B marks the block only between A and B, so C is not owed it.
-func TestResyncSpreadsNoRotWhileAThirdDiskIsAway(t *testing.T) {
+func TestResyncSpreadsNoCorruptionWhileAThirdDiskIsAway(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
-		s.write(nA, inDoubt, 1)
+		s.write(nA, unverified, 1)
 		s.Run(pagesAreKept)
-		s.write(nA, inDoubt+1, 1)
+		s.write(nA, unverified+1, 1)
 		s.powerOff(nB)
-		s.write(nA, inDoubt+2, 1)
+		s.write(nA, unverified+2, 1)
 		s.isolate(s.Nodes[nC])
-		s.rotsInDoubt(nA)
+		s.corruptsUnverified(nA)
 		s.start(nB)
 		s.are(state.UpToDate, nB)
-		s.expect(s.Cover[rotGetsPast] == 0, "corruption is sent")
+		s.expect(s.Cover[corruptionGetsPast] == 0, "corruption is sent")
 		s.healAll()
-		s.hasNoRot()
+		s.hasNoCorruption()
 	}, suspending, allKeepSums)
 }
 
 // The crash of B marks the extents of its activity log, so the block is owed although both disks have its last write.
-func TestResyncOfACrashedSecondarySpreadsNoRot(t *testing.T) {
+func TestResyncOfACrashedSecondarySpreadsNoCorruption(t *testing.T) {
 	for _, losesPower := range []bool{false, true} {
 		play(t, 3, func(s *stage) {
 			s.primary(nA)
-			s.write(nA, inDoubt, 1)
+			s.write(nA, unverified, 1)
 			s.Run(pagesAreKept)
-			s.write(nA, inDoubt+1, 1)
+			s.write(nA, unverified+1, 1)
 			s.Nodes[nB].Kill(losesPower)
-			s.write(nA, inDoubt+2, 1)
-			s.rotsInDoubt(nA)
+			s.write(nA, unverified+2, 1)
+			s.corruptsUnverified(nA)
 			s.start(nB)
-			s.hasNoRot()
+			s.hasNoCorruption()
 			s.expect(s.Cover[copyIsTaken] == 1, "the copy of B is not taken")
 		}, majority, clients(nC), allKeepSums)
 	}
@@ -203,7 +203,7 @@ func TestResyncOfACrashedSecondarySpreadsNoRot(t *testing.T) {
 // writesIntoLostCache writes the unverified block and then so many others. B loses them all with its cache.
 func (s *stage) writesIntoLostCache(others int) {
 	for b := range 1 + others {
-		write := s.submit(nA, replication.OpWrite, inDoubt+b)
+		write := s.submit(nA, replication.OpWrite, unverified+b)
 		for !write.Done {
 			s.Run(100e3)
 		}
@@ -214,17 +214,17 @@ func (s *stage) writesIntoLostCache(others int) {
 }
 
 // B lacks a write that A began before they parted. Its older copy fits its checksum, and the copy of A has none.
-func TestOlderCopyLosesToAWriteFromBeforeTheParting(t *testing.T) {
+func TestOlderCopyLosesToAWriteFromBeforeTheDivergence(t *testing.T) {
 	for name, loseWrite := range map[string]func(*stage){
 		"the write is lost with the connection": func(s *stage) {
 			s.link(nA, nB).Cut()
-			s.ends(s.submit(nA, replication.OpWrite, inDoubt), 0)
+			s.ends(s.submit(nA, replication.OpWrite, unverified), 0)
 		},
 		"the write is lost with the cache of B": func(s *stage) { s.writesIntoLostCache(0) },
 		"the write is folded, and then lost":    func(s *stage) { s.writesIntoLostCache(300) },
 		"the disk of B refuses the write": func(s *stage) {
 			s.vol(nB).disk.WriteErrors = 1
-			write := s.submit(nA, replication.OpWrite, inDoubt)
+			write := s.submit(nA, replication.OpWrite, unverified)
 			s.until("n0 <- n1 P_NEG_ACK", func() { s.link(nA, nB).Cut(); s.link(nA, nB).Reset() })
 			s.ends(write, 0)
 			s.vol(nB).disk.WriteErrors = 0
@@ -233,15 +233,15 @@ func TestOlderCopyLosesToAWriteFromBeforeTheParting(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			playInDoubt(t, func(s *stage) {
+			playUnverified(t, func(s *stage) {
 				s.Run(pagesAreKept)
-				s.write(nA, inDoubt+1, 1) // Its flush makes the pages stable.
+				s.write(nA, unverified+1, 1) // Its flush makes the pages stable.
 				loseWrite(s)
-				s.vol(nA).sums.forget(inDoubt)
+				s.vol(nA).sums.forget(unverified)
 				s.healAll()
 				s.restartAll()
 				s.isWhole()
-				s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+				s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 				s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
 			}, volatile)
 		})
@@ -252,7 +252,7 @@ func TestOlderCopyLosesToAWriteFromBeforeTheParting(t *testing.T) {
 func TestServerAsksItsTargetAboutACleanBlock(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nC)
-		s.write(nC, inDoubt, 1)
+		s.write(nC, unverified, 1)
 		s.Run(pagesAreKept)
 		s.secondary(nC)
 		for _, n := range []int{nA, nB} {
@@ -263,15 +263,15 @@ func TestServerAsksItsTargetAboutACleanBlock(t *testing.T) {
 		s.primary(nC)
 		s.isolate(s.Nodes[nB])
 		s.write(nC, otherExtent, 100)
-		s.rotsInDoubt(nA)
+		s.corruptsUnverified(nA)
 		s.healAll()
 		isRunning := func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() }
 		s.await("a resync", isRunning)
-		s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+		s.ends(s.submit(nC, replication.OpRead, unverified), 0)
 		s.expect(isRunning(), "the resync has ended too early")
-		s.expect(s.Cover[rotGetsPast] == 0, "corruption is served")
+		s.expect(s.Cover[corruptionGetsPast] == 0, "corruption is served")
 		s.secondary(nC)
-		s.hasNoRot()
+		s.hasNoCorruption()
 	}, majority, clients(nC), roomElsewhere, slowly, allKeepSums)
 }
 
@@ -281,7 +281,7 @@ func TestOlderCopyLosesToAWriteOfAThirdNode(t *testing.T) {
 	for _, pause := range []int64{0, Second, 30 * Second} {
 		play(t, 3, func(s *stage) {
 			s.primary(nC)
-			s.write(nC, inDoubt, 1)
+			s.write(nC, unverified, 1)
 			s.Run(pagesAreKept)
 			s.secondary(nC)
 			s.primary(nC)
@@ -290,14 +290,14 @@ func TestOlderCopyLosesToAWriteOfAThirdNode(t *testing.T) {
 			s.healAll()
 			s.await("a resync", func() bool { return s.peer(nA, nB).Repl.Syncing() && s.peer(nB, nA).Repl.Syncing() })
 			s.link(nB, nC).Cut()
-			write := s.submit(nC, replication.OpWrite, inDoubt)
+			write := s.submit(nC, replication.OpWrite, unverified)
 			s.Run(Second/10 + pause)
-			s.vol(nA).sums.forget(inDoubt)
-			s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+			s.vol(nA).sums.forget(unverified)
+			s.ends(s.submit(nC, replication.OpRead, unverified), 0)
 			s.ends(write, 0)
 			s.healAll()
 			s.isWhole()
-			s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+			s.ends(s.submit(nC, replication.OpRead, unverified), 0)
 			s.expect(s.Cover[copyIsTaken] == 0, "the older copy has won")
 		}, majority, clients(nC), roomElsewhere, slowly, allKeepSums)
 	}
@@ -308,22 +308,22 @@ func TestOlderCopyLosesToAWriteOfAThirdNode(t *testing.T) {
 func TestDamagedOfferLosesToAThirdDisk(t *testing.T) {
 	for name, isAway := range map[string]bool{"in sync": false, "away": true} {
 		t.Run(name, func(t *testing.T) {
-			playUnmended(t, 3, func(s *stage) {
-				copyOn := func(n int) uint64 { return s.vol(n).disk.now.data[inDoubt*unit.SectorsPerBit] }
+			playWithoutRecovery(t, 3, func(s *stage) {
+				copyOn := func(n int) uint64 { return s.vol(n).disk.now.data[unverified*unit.SectorsPerBit] }
 				s.primary(nA)
-				s.write(nA, inDoubt, 1)
+				s.write(nA, unverified, 1)
 				s.Run(pagesAreKept)
 				if isAway {
 					s.cut(nC, nA, nB)
 					s.Run(30 * Second)
 				}
-				s.write(nA, inDoubt+1, 1)
+				s.write(nA, unverified+1, 1)
 				good := copyOn(nA)
 				s.powerOff(nB)
-				s.write(nA, inDoubt+2, 1)
-				s.vol(nA).sums.forget(inDoubt)
-				s.spoil(nA, inDoubt)
-				s.damage(nB, inDoubt)
+				s.write(nA, unverified+2, 1)
+				s.vol(nA).sums.forget(unverified)
+				s.spoil(nA, unverified)
+				s.damage(nB, unverified)
 				s.start(nB)
 				s.Run(60 * Second)
 				s.healAll()
@@ -335,23 +335,23 @@ func TestDamagedOfferLosesToAThirdDisk(t *testing.T) {
 }
 
 // The Primary has no disk, and begins beside A alone. It has written nothing before the divergence.
-func TestLaterPrimarySpreadsNoRot(t *testing.T) {
+func TestLaterPrimarySpreadsNoCorruption(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
-		s.write(nA, inDoubt, 1)
+		s.write(nA, unverified, 1)
 		s.Run(pagesAreKept)
-		s.write(nA, inDoubt+1, 1)
+		s.write(nA, unverified+1, 1)
 		s.powerOffAll()
-		s.rots(nA)
+		s.corrupts(nA)
 		s.start(nA)
 		s.start(nC)
 		s.Run(30 * Second)
 		s.primary(nC)
-		s.write(nC, inDoubt+2, 1)
+		s.write(nC, unverified+2, 1)
 		s.start(nB)
 		s.isWhole()
 		s.secondary(nC)
-		s.hasNoRot()
+		s.hasNoCorruption()
 		s.expect(s.Cover[copyIsTaken] == 1, "the copy of B is not taken")
 	}, majority, clients(nC), allKeepSums)
 }
@@ -361,12 +361,12 @@ func TestBlockThatALaterPrimaryHasReadStaysAsItIs(t *testing.T) {
 	for name, servers := range map[string][]int{"from the source": {nA}, "from a third disk": {nA, nD}} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 2+len(servers), func(s *stage) {
-				copyOn := func(n int) uint64 { return s.vol(n).disk.now.data[inDoubt*unit.SectorsPerBit] }
+				copyOn := func(n int) uint64 { return s.vol(n).disk.now.data[unverified*unit.SectorsPerBit] }
 				s.primary(nA)
-				s.write(nA, inDoubt, 1)
+				s.write(nA, unverified, 1)
 				s.Run(pagesAreKept)
 				s.link(nA, nB).Cut()
-				s.submit(nA, replication.OpWrite, inDoubt)
+				s.submit(nA, replication.OpWrite, unverified)
 				s.Run(50e6)
 				s.powerOffAll()
 				s.start(nC)
@@ -377,7 +377,7 @@ func TestBlockThatALaterPrimaryHasReadStaysAsItIs(t *testing.T) {
 				s.Do(s.Nodes[nC], command{Kind: replication.CmdPrimary, Force: true})
 				seen := copyOn(nA)
 				s.expect(seen != copyOn(nB), "the copies are equal")
-				s.ends(s.submit(nC, replication.OpRead, inDoubt), 0)
+				s.ends(s.submit(nC, replication.OpRead, unverified), 0)
 				s.start(nB)
 				s.healAll()
 				s.isWhole()
@@ -390,7 +390,7 @@ func TestBlockThatALaterPrimaryHasReadStaysAsItIs(t *testing.T) {
 // partsWithOtherLogs leaves the unverified block in the activity log of B, and not in that of A.
 func (s *stage) partsWithOtherLogs() {
 	s.primary(nA)
-	s.write(nA, inDoubt, 1)
+	s.write(nA, unverified, 1)
 	s.Run(pagesAreKept)
 	s.secondary(nA)
 	s.do(nA, detaching)
@@ -401,18 +401,18 @@ func (s *stage) partsWithOtherLogs() {
 }
 
 // All lose power, and C stays away. Only the crash of B has marked the block, so A does not owe it to C.
-func TestPowerCutSpreadsNoRotWhileAThirdDiskIsAway(t *testing.T) {
+func TestPowerCutSpreadsNoCorruptionWhileAThirdDiskIsAway(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.partsWithOtherLogs()
 		s.powerOffAll()
-		s.rots(nA)
+		s.corrupts(nA)
 		s.start(nA)
 		s.start(nB)
 		s.await("a resync from A", func() bool { return s.peer(nA, nB).Repl == state.SyncSource })
 		s.are(state.UpToDate, nB)
 		s.expect(s.Cover[copyIsTaken] == 1, "the copy of B is not taken")
 		s.start(nC)
-		s.hasNoRot()
+		s.hasNoCorruption()
 	}, majority, roomElsewhere, slowly, allKeepSums)
 }
 
@@ -421,7 +421,7 @@ func TestBlockThatIsTakenIsOwedToAThirdDisk(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.partsWithOtherLogs()
 		s.powerOffAll()
-		s.rots(nA)
+		s.corrupts(nA)
 		s.start(nA)
 		s.start(nB)
 		for s.Cover[copyIsTaken] == 0 {
@@ -431,7 +431,7 @@ func TestBlockThatIsTakenIsOwedToAThirdDisk(t *testing.T) {
 		s.powerOffAll()
 		s.start(nA)
 		s.Run(Second)
-		s.expect(s.Nodes[nA].Core.MayDiffer(0, nC, inDoubt*unit.SectorsPerBit), "C is not owed the block")
+		s.expect(s.Nodes[nA].Core.MayDiffer(0, nC, unverified*unit.SectorsPerBit), "C is not owed the block")
 	}, majority, roomElsewhere, slowly, allKeepSums)
 }
 
@@ -442,9 +442,9 @@ func TestWriteThatOnlyADeadDiskHasDoesNotSucceed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(s *stage) {
 				s.primary(nC)
-				s.write(nC, inDoubt, 1)
+				s.write(nC, unverified, 1)
 				s.link(nC, nB).Cut()
-				write := s.submit(nC, replication.OpWrite, inDoubt)
+				write := s.submit(nC, replication.OpWrite, unverified)
 				s.await("the write on A", func() bool { return s.vol(nA).disk.now.data[write.sector] == write.valueOf(write.sector) })
 				s.Run(100e6)
 				s.kill(nA)
@@ -458,9 +458,9 @@ func TestWriteThatOnlyADeadDiskHasDoesNotSucceed(t *testing.T) {
 // playBesideAnOwedDisk plays a story while A resyncs B after a crash of both. C is away, and is owed other blocks than
 // the one in block, which is clean between all three.
 func playBesideAnOwedDisk(t *testing.T, story func(*stage)) {
-	playUnmended(t, 3, func(s *stage) {
+	playWithoutRecovery(t, 3, func(s *stage) {
 		s.primary(nA)
-		s.write(nA, inDoubt, 1)
+		s.write(nA, unverified, 1)
 		s.Run(pagesAreKept)
 		s.secondary(nA)
 		for _, n := range []int{nA, nB, nC} {
@@ -481,19 +481,19 @@ func playBesideAnOwedDisk(t *testing.T, story func(*stage)) {
 }
 
 // B cannot vouch for its copy, so A keeps its corruption. A bit toward C would have the corruption sent there.
-func TestCleanBlockInDoubtIsNotOwedToAThirdDisk(t *testing.T) {
+func TestCleanUnverifiedBlockIsNotOwedToAThirdDisk(t *testing.T) {
 	playBesideAnOwedDisk(t, func(s *stage) {
-		s.vol(nA).sums.forget(inDoubt)
-		s.vol(nB).sums.forget(inDoubt)
-		s.rots(nA)
+		s.vol(nA).sums.forget(unverified)
+		s.vol(nB).sums.forget(unverified)
+		s.corrupts(nA)
 		s.await("a resync", func() bool { return s.peer(nA, nB).Repl == state.SyncSource && s.peer(nB, nA).Repl.Syncing() })
 		s.primary(nA)
-		s.ends(s.submit(nA, replication.OpRead, inDoubt), 0)
+		s.ends(s.submit(nA, replication.OpRead, unverified), 0)
 		s.are(state.UpToDate, nB)
-		before := s.Cover[rotGetsPast]
+		before := s.Cover[corruptionGetsPast]
 		s.healAll()
 		s.are(state.UpToDate, nC)
-		s.expect(s.Cover[rotGetsPast] == before, "the corruption of A is sent to C")
+		s.expect(s.Cover[corruptionGetsPast] == before, "the corruption of A is sent to C")
 	})
 }
 
@@ -502,7 +502,7 @@ func TestQuestionAfterADetachIsNotSent(t *testing.T) {
 	playBesideAnOwedDisk(t, func(s *stage) {
 		s.await("a resync", func() bool { return s.peer(nA, nB).Repl == state.SyncSource })
 		s.Do(s.Nodes[nA], command{Kind: replication.CmdDetach, Force: true})
-		q := look.Question{Prospect: look.Prospect{Node: nB, Counts: 1, IsTarget: true}, First: inDoubt, WantsData: true}
+		q := compare.Question{Prospect: compare.Prospect{Node: nB, Counts: 1, IsTarget: true}, First: unverified, WantsData: true}
 		s.Nodes[nA].step(&replication.Event{Kind: replication.EvQuestion, Question: &q})
 		s.Run(Second)
 		s.expect(s.Cover[copyIsTaken] == 0 && s.vol(nA).Disk() == state.Diskless, "the question has had an effect")

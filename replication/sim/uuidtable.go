@@ -11,8 +11,8 @@ import (
 // second implementation beside replication/uuid. The oracle is given the UUIDs and states that both nodes sent, and
 // each node has to decide as the table does.
 
-// talk holds the latest UUIDs and state of a volume that a node has sent (said) and received (heard) on a connection.
-type talk struct {
+// announcements holds the latest UUIDs and state of a volume that a node has sent (said) and received (heard) on a connection.
+type announcements struct {
 	said, heard           wire.UUIDs
 	saidState, heardState wire.StateWord
 	uuids                 [2]bool // UUIDs have been sent (index 0) and received (index 1).
@@ -136,7 +136,7 @@ func direction(a, b *side) (hg, rule int, ok bool) {
 func (p *peer) note(by int, k *wire.Packet) {
 	t := p.talks[k.Volume]
 	if t == nil {
-		t = &talk{}
+		t = &announcements{}
 		p.talks[k.Volume] = t
 	}
 	t.late = t.late || k.Code == wire.PState && state.Repl(k.State.Conn()) == state.Off
@@ -160,9 +160,9 @@ func (p *peer) note(by int, k *wire.Packet) {
 	}
 }
 
-// judge fails the run if the replication state that a node enters after a handshake contradicts the UUID table. It
+// evaluate fails the run if the replication state that a node enters after a handshake contradicts the UUID table. It
 // does not check a handshake after which the node refuses the connection.
-func (n *Node) judge(t *replication.Transition) {
+func (n *Node) evaluate(t *replication.Transition) {
 	to := state.Repl(t.To)
 	from := state.Repl(t.From)
 	if t.Kind != replication.StRepl || from != state.Off && (from != state.Established || to != state.WFBitMapT) {
@@ -171,7 +171,7 @@ func (n *Node) judge(t *replication.Transition) {
 	p, v := n.peerOf(replication.ConnIndex(t.Conn)), n.volume(uint16(t.Vol))
 	k := p.talks[uint16(t.Vol)]
 	if p.nine() && k != nil {
-		n.judge9(t, p, v, k)
+		n.evaluate9(t, p, v, k)
 		return
 	}
 	if v.Disk() <= state.Failed || k == nil || k.late && from == state.Off || k.uuids != [2]bool{true, true} || k.states != [2]bool{true, true} {

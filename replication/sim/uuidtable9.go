@@ -184,8 +184,8 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 // nine tells whether the nodes speak DRBD 9's dialect.
 func (p *peer) nine() bool { return p.own.w.linkOf(p.own, p.node).Version >= 118 }
 
-// judge9 does the work of check for DRBD 9's dialect.
-func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
+// evaluate9 does the work of check for DRBD 9's dialect.
+func (n *Node) evaluate9(t *replication.Transition, p *peer, v *Volume, k *announcements) {
 	to := state.Repl(t.To)
 	if k.said9 == nil || k.heard9 == nil || k.late && state.Repl(t.From) == state.Off || v.Disk() <= state.Failed {
 		return // A node has no disk, or the volume was created again.
@@ -195,7 +195,7 @@ func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	a.async = n.w.linkOf(n, p.node).Async
 	a.level = n.w.linkOf(n, p.node).Version
 	b.async, b.level = a.async, a.level
-	a.spent = a.level >= 124 && k.said9.DirtyBits == 0 && k.heard9.DirtyBits == 0 && (a.flags|b.flags)&uint64(uuid9.BitsUntold) == 0
+	a.spent = a.level >= 124 && k.said9.DirtyBits == 0 && k.heard9.DirtyBits == 0 && (a.flags|b.flags)&uint64(uuid9.BitsUnreported) == 0
 	b.spent = a.spent
 	if raw, _ := compareUUIDs9(&a, &b); raw == hgSplit || raw == hgSplitAuto || a.has(wire.UUIDFlagDiscardMyData) || b.has(wire.UUIDFlagDiscardMyData) {
 		if n.w.truths.decide(uint16(t.Vol)); n.w.policies {

@@ -86,15 +86,15 @@ func TestUUIDTable9_LevelGates(t *testing.T) {
 
 // The fixed runs of make test are at levels 101 and 124. Seed 89 meets the rule on disk states
 // that is different below level 119.
-func TestLivesAtEachLevel(t *testing.T) {
-	lives := []Options{{Seed: 89, Level: 118}}
+func TestRunsAtEachLevel(t *testing.T) {
+	runs := []Options{{Seed: 89, Level: 118}}
 	for level := uint32(118); level <= 123; level++ {
 		for i := range uint64(3) {
-			lives = append(lives, Options{Seed: 3*uint64(level-118) + i + 1, Level: level})
+			runs = append(runs, Options{Seed: 3*uint64(level-118) + i + 1, Level: level})
 		}
 	}
-	for _, o := range lives {
-		if l := Live(o); l.Fail != nil {
+	for _, o := range runs {
+		if l := RunPair(o); l.Fail != nil {
 			t.Errorf("level %d, seed %d: %s", o.Level, o.Seed, l.Fail.What)
 		}
 	}

@@ -39,7 +39,7 @@ func TestClientKeepsTheEntryOfV08UpToDate(t *testing.T) {
 			s.admit(nC, nA)
 			s.heal(nA, nC)
 			s.use(writer, 0, 10)
-			s.gets(nB, 10, func() { s.admit(nB, nA); s.mend() })
+			s.gets(nB, 10, func() { s.admit(nB, nA); s.endFaults() })
 		}, v08, clients(nC))
 	}
 }
@@ -122,9 +122,9 @@ func TestV08RefusesAThirdDisk(t *testing.T) {
 	}, v08, majority, clients(nC))
 }
 
-func TestV08Lives(t *testing.T) {
+func TestV08Runs(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true, V08: true}); l.Fail != nil {
+		if l := RunCluster(Options{Seed: seed, Skewed: true, V08: true}); l.Fail != nil {
 			t.Errorf("go run ./scripts/sim -cluster -skewed -v08 -seed %d: %v", seed, l.Fail)
 		}
 	}

@@ -77,7 +77,7 @@ func isBold(seed uint64) bool { return (&Rand{seed ^ 0xb01d}).Chance(0.5) }
 
 // venture sometimes takes a random step from ventures, if the run is bold. It has its own random generator.
 func (s *Story) venture() {
-	dice := s.diceOf(1<<43 + s.look)
+	dice := s.diceOf(1<<43 + s.stepCount)
 	if !s.bold || !dice.Chance(0.15) {
 		return
 	}
@@ -93,9 +93,9 @@ func (s *Story) venture() {
 
 // onSuccess calls f when a command has succeeded, unless its node has died since.
 func (n *Node) onSuccess(r *Pending, f func()) {
-	life := n.life
+	incarnation := n.incarnation
 	r.then = append(r.then, func(r *Pending) {
-		if r.OK() && n.life == life {
+		if r.OK() && n.incarnation == incarnation {
 			f()
 		}
 	})
@@ -135,9 +135,9 @@ func (s *Story) downAndUp(n *Node, _ *Volume) {
 			n.onSuccess(vols[0].Detach(false), func() { detach(vols[1:]) })
 			return
 		}
-		life := n.life
+		incarnation := n.incarnation
 		s.after(0, func() {
-			if n.life == life {
+			if n.incarnation == incarnation {
 				s.Cover["taken down in order"]++
 				s.killWith(n, false)
 				s.later(5e9, func() { s.restart(n) })
@@ -154,12 +154,12 @@ func (s *Story) upgrade(n *Node, _ *Volume) {
 	if !n.open() || n.exposed != nil {
 		return
 	}
-	life := n.life
+	incarnation := n.incarnation
 	r := n.Command(replication.Command{Kind: replication.CmdHandOver})
 	r.then = append(r.then, func(*Pending) {
 		s.after(0, func() {
 			switch {
-			case n.life != life:
+			case n.incarnation != incarnation:
 				return
 			case n.Core.Primary():
 				s.Cover["handed over under open devices"]++
@@ -181,9 +181,9 @@ func (s *Story) killTwice(n *Node, _ *Volume) {
 	s.know()
 	n.KillEngine()
 	s.restart(n)
-	life := n.life
+	incarnation := n.incarnation
 	s.later(1200e6, func() {
-		if n.life != life || n.exposed == nil || n.Core.Primary() {
+		if n.incarnation != incarnation || n.exposed == nil || n.Core.Primary() {
 			return
 		}
 		s.Cover["an engine died while it resumed"]++

@@ -158,7 +158,7 @@ func TestVerifyInterrupted(t *testing.T) {
 			p.interrupt(seed)
 			p.Run(p.rng.Between(0, 3e9))
 			stop()
-			p.mend()
+			p.endFaults()
 			p.verify(by, 0, replication.VerifyFrom)
 			p.Wait(60*Second, "requests are answered", p.Quiet)
 			p.overwriteFindings()
@@ -185,8 +185,8 @@ func (p *Pair) interrupt(kind uint64) {
 	}
 }
 
-// mend brings everything back.
-func (p *Pair) mend() {
+// endFaults brings everything back.
+func (p *Pair) endFaults() {
 	p.Link.Heal()
 	if p.B.Core == nil {
 		p.B.Start(p.Conf.Res)

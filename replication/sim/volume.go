@@ -16,7 +16,7 @@ import (
 // Volume is a volume on a node: its disk, and the block device that shows it.
 type Volume struct {
 	lostAsSource       bool // The disk was last given up while it was the source of a resync.
-	lostInLife         int  // This is Node.run when lostAsSource was set.
+	lostInRun          int  // This is Node.run when lostAsSource was set.
 	failedAsLastCopy   bool // A failed write or flush made the disk Inconsistent while the other was not good.
 	passesOn           bool // The disk was last attached with "on-io-error pass_on".
 	metaFailed         bool // The disk last ceased to be UpToDate because its meta data could not be written.
@@ -29,29 +29,29 @@ type Volume struct {
 
 	offered []unit.Sector // The blocks that it has offered to the source of a resync (offers.go).
 
-	n           *Node
-	num         uint16
-	disk        *Disk
-	meta        *Disk       // meta holds the meta data. It is the same as disk if they are internal.
-	sums        *storedSums // It is nil unless the disk is attached, and keeps checksums.
-	vote        voteFile
-	shape       md.Shape
-	place       mdfile.Place
-	layout      md.Layout // The layout and the ring of the meta data that are attached.
-	ring        actlog.Ring
-	logExtents  []unit.Extent // The activity log on disk names these extents.
-	attached    bool
-	had         bool        // The disk was attached when the core died.
-	unmade      unit.Sector // This many sectors at the disk's end are hidden until it is enlarged.
-	found       uint64      // The last attach found this generation on the disk.
-	logs        bool        // A journalling application has written, and will flush next.
-	inflight    int
-	mendsInLife int                  // This is Node.run + 1 while the daemon has bad sectors repaired, or 0.
-	mendLoops   int                  // How often the daemon has begun that. Only the last loop goes on.
-	mends       []*job               // The repairs of bad sectors that this node has begun.
-	ios         []replication.DiskIO // These operations on the data area are in flight.
-	tags        [depth]tag
-	Limits      replication.QueueLimits
+	n            *Node
+	num          uint16
+	disk         *Disk
+	meta         *Disk       // meta holds the meta data. It is the same as disk if they are internal.
+	sums         *storedSums // It is nil unless the disk is attached, and keeps checksums.
+	vote         voteFile
+	shape        md.Shape
+	place        mdfile.Location
+	layout       md.Layout // The layout and the ring of the meta data that are attached.
+	ring         actlog.Ring
+	logExtents   []unit.Extent // The activity log on disk names these extents.
+	attached     bool
+	had          bool        // The disk was attached when the core died.
+	unmade       unit.Sector // This many sectors at the disk's end are hidden until it is enlarged.
+	found        uint64      // The last attach found this generation on the disk.
+	logs         bool        // A journalling application has written, and will flush next.
+	inflight     int
+	repairsInRun int                  // This is Node.run + 1 while the daemon has bad sectors repaired, or 0.
+	repairLoops  int                  // How often the daemon has begun that. Only the last loop goes on.
+	repairs      []*job               // The repairs of bad sectors that this node has begun.
+	ios          []replication.DiskIO // These operations on the data area are in flight.
+	tags         [depth]tag
+	Limits       replication.QueueLimits
 
 	Applied mdfile.Applied // Applied is what the last attach replayed from the activity log.
 }
@@ -103,7 +103,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	v.attached, v.found = true, f.Super.CurrentUUID&^uuid.PrimaryBit
 	v.startSums()
 	p := v.n.Command(replication.Command{Kind: replication.CmdAttach, Vol: int(v.num), Attach: &replication.Attach{
-		Super: f.Super, Layout: f.Layout, Bitmap: bm, Limits: limits, Conf: conf, Tally: f.Tally(),
+		Super: f.Super, Layout: f.Layout, Bitmap: bm, Limits: limits, Conf: conf, ALSeq: f.ALSeq(),
 		Pages: make([]byte, replication.MetaPages*md.BlockSize), MaxSize: min(f.Layout.MaxData, v.disk.sectors()-v.unmade)}})
 	p.then = append(p.then, func(p *Pending) {
 		if !p.Code.OK() {

@@ -16,7 +16,7 @@ type voteFile struct {
 	isWithheld bool // A story has made the volume without giving it data.
 
 	// These have files of their own in the same folder.
-	sightings, generation sideFile
+	highWaterMarks, generation sideFile
 }
 
 // sideFile is a file beside a vote.
@@ -36,10 +36,10 @@ func (c *Cluster) withoutRecords() {
 }
 
 func (n *Node) storeVote(x replication.StoreVote) {
-	f, life := &n.volume(uint16(x.Vol)).vote, n.life
+	f, incarnation := &n.volume(uint16(x.Vol)).vote, n.incarnation
 	switch x.Of {
-	case replication.OfSightings:
-		n.storeBesideVote(x, &f.sightings, "high-water marks")
+	case replication.OfHighWaterMarks:
+		n.storeBesideVote(x, &f.highWaterMarks, "high-water marks")
 		return
 	case replication.OfGeneration:
 		n.storeBesideVote(x, &f.generation, "generation")
@@ -50,7 +50,7 @@ func (n *Node) storeVote(x replication.StoreVote) {
 	}
 	f.writing = x.Data
 	stored := func() {
-		if n.life != life {
+		if n.incarnation != incarnation {
 			return
 		}
 		if !f.broken || n.w.rng.Chance(0.5) {
@@ -68,15 +68,15 @@ func (n *Node) storeVote(x replication.StoreVote) {
 }
 
 func (n *Node) storeBesideVote(x replication.StoreVote, file *sideFile, what string) {
-	f, life := &n.volume(uint16(x.Vol)).vote, n.life
+	f, incarnation := &n.volume(uint16(x.Vol)).vote, n.incarnation
 	if file.isWritten {
 		n.w.failf("node %d: two stores of the %s of volume %d are under way", n.ID, what, x.Vol)
 	}
 	file.writing, file.isWritten = x.Data, true
 	n.w.Cover[what+" stored"]++
-	dice := n.w.sightingDice()
+	dice := n.w.highWaterMarkDice()
 	n.w.after(max(f.stuck-n.w.now, 0)+dice.Between(50e3, 2e6), func() {
-		if n.life != life {
+		if n.incarnation != incarnation {
 			return
 		}
 		if !f.broken || dice.Chance(0.5) {
@@ -89,14 +89,14 @@ func (n *Node) storeBesideVote(x replication.StoreVote, file *sideFile, what str
 	})
 }
 
-// sightingDice returns dice for a store beside a vote, which leaves the world's dice alone.
-func (w *World) sightingDice() *Rand { return &Rand{uint64(w.now)} }
+// highWaterMarkDice returns dice for a store beside a vote, which leaves the world's dice alone.
+func (w *World) highWaterMarkDice() *Rand { return &Rand{uint64(w.now)} }
 
-// loadSightings adds the files beside the vote to a CmdNewVolume.
-func (n *Node) loadSightings(cmd *replication.Command) {
+// loadHighWaterMarks adds the files beside the vote to a CmdNewVolume.
+func (n *Node) loadHighWaterMarks(cmd *replication.Command) {
 	for _, v := range n.vols {
 		if int(v.num) == cmd.Vol {
-			cmd.Sightings, cmd.Generation = v.vote.sightings.data, v.vote.generation.data
+			cmd.HighWaterMarks, cmd.Generation = v.vote.highWaterMarks.data, v.vote.generation.data
 			v.vote.isWithheld = cmd.Vote == nil && v.vote.data != nil
 		}
 	}
@@ -105,8 +105,8 @@ func (n *Node) loadSightings(cmd *replication.Command) {
 // keepVote puts the vote that is being written on stable storage.
 func (v *Volume) keepVote() {
 	v.checkVoteKept(v.vote.writing)
-	if judge := v.n.w.voting; judge != nil {
-		judge(v, v.vote.writing)
+	if evaluate := v.n.w.voting; evaluate != nil {
+		evaluate(v, v.vote.writing)
 	}
 	v.vote.data = v.vote.writing
 }
@@ -117,8 +117,8 @@ func (v *Volume) interruptVote() {
 		v.keepVote()
 	}
 	v.vote.writing = nil
-	for _, file := range []*sideFile{&v.vote.sightings, &v.vote.generation} {
-		if file.isWritten && v.n.w.sightingDice().Chance(0.5) {
+	for _, file := range []*sideFile{&v.vote.highWaterMarks, &v.vote.generation} {
+		if file.isWritten && v.n.w.highWaterMarkDice().Chance(0.5) {
 			file.data = file.writing
 		}
 		file.isWritten = false
@@ -127,7 +127,7 @@ func (v *Volume) interruptVote() {
 
 // breakVotes makes the writes of the first volume's vote fail or hang for up to five seconds. It hits n, or sometimes
 // all nodes.
-func (s *saga) breakVotes(n *Node) {
+func (s *clusterRun) breakVotes(n *Node) {
 	hit := []*Node{n}
 	if s.dice.Chance(0.25) {
 		hit = s.Nodes
@@ -137,7 +137,7 @@ func (s *saga) breakVotes(n *Node) {
 	}
 }
 
-func (s *saga) breakVote(n *Node) {
+func (s *clusterRun) breakVote(n *Node) {
 	f, lasts := &n.vols[0].vote, s.dice.Between(1e7, 5e9)
 	if s.dice.Chance(0.5) {
 		f.stuck = s.now + lasts

@@ -26,7 +26,7 @@ type World struct {
 	alwaysKeepsSums bool  // No disk with checksums is attached without them.
 	sumDice         *Rand // It is nil unless disks keep checksums.
 
-	mendsBadSectors   bool // The daemons have bad sectors repaired.
+	repairsBadSectors bool // The daemons have bad sectors repaired.
 	raisesFalseAlarms bool // Some equal blocks have different digests; see falsealarm.go.
 	findsEqualBlocks  bool // A digest has been wrong, so a verify may have found blocks that are equal.
 

@@ -13,7 +13,7 @@ const CauseNone Cause = 0
 // Somebody has decided to end the connection.
 const (
 	CauseDisconnect  Cause = 1 // An administrator has ended it on this node.
-	CauseAnew        Cause = 2 // This node wants another handshake. Nothing has failed.
+	CauseReconnect   Cause = 2 // This node wants another handshake. Nothing has failed.
 	CauseHandler     Cause = 3 // A handler has not agreed to a resync.
 	CauseCongested   Cause = 4 // The policy on-congestion says so.
 	CausePeerRefuses Cause = 5 // The peer has voted against the connection. Only the peer knows why.
@@ -51,12 +51,12 @@ const (
 	CauseIntegrityAlgDiffers Cause = 48
 	CauseVerifyAlgDiffers    Cause = 49
 	CauseCsumsAlgDiffers     Cause = 50
-	CausePeerInClear         Cause = 51 // The peer does not encrypt, and this node demands that.
+	CausePeerUnencrypted     Cause = 51 // The peer does not encrypt, and this node demands that.
 	CauseTLSHandshake        Cause = 52
 	CauseAuthentication      Cause = 53
 	CauseWitnessRefuses      Cause = 54 // The witness does not know the token, or has no room.
 	CauseWitnessSilent       Cause = 55 // A witness that this node cannot dial has not called.
-	CauseStranger            Cause = 56 // The peer does not prove the key that this node remembers for it.
+	CauseWrongPeerKey        Cause = 56 // The peer does not prove the key that this node remembers for it.
 	CauseUnknownToPeer       Cause = 57 // The peer remembers another key for this node.
 	CauseRemoved             Cause = 58 // The peer says that this node has been removed from the resource.
 )

@@ -11,14 +11,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file holds the code and the manual against the table of internal/kept.
+// This file holds the code and the manual against the table of internal/statefile.
 
 var wordInCapitals = regexp.MustCompile(`[A-Z]+`)
 
-func pathOfRow(r *kept.Row) string { return path.Join(kept.Usual()[r.Root], r.Pattern) }
+func pathOfRow(r *statefile.Row) string { return path.Join(statefile.Usual()[r.Root], r.Pattern) }
 
 // rootOf returns the folder for which an expression stands by its name, or "".
 func rootOf(e ast.Expr) string {
@@ -32,9 +32,9 @@ func rootOf(e ast.Expr) string {
 			name = "folders." + name
 		}
 	}
-	roots := kept.Usual()
-	return map[string]string{"varLib": roots[kept.VarLib], "VarLib": roots[kept.VarLib], "folders.VarLib": roots[kept.VarLib],
-		"runDir": roots[kept.Run], "RunDir": roots[kept.Run], "folders.Run": roots[kept.Run], "folders.Etc": roots[kept.Etc]}[name]
+	roots := statefile.Usual()
+	return map[string]string{"varLib": roots[statefile.VarLib], "VarLib": roots[statefile.VarLib], "folders.VarLib": roots[statefile.VarLib],
+		"runDir": roots[statefile.Run], "RunDir": roots[statefile.Run], "folders.Run": roots[statefile.Run], "folders.Etc": roots[statefile.Etc]}[name]
 }
 
 // firstText returns the first string literal in an expression, or "".
@@ -65,7 +65,7 @@ func ownPath(n ast.Node) string {
 		if f, ok := n.Fun.(*ast.SelectorExpr); ok && f.Sel.Name == "Join" && len(n.Args) > 1 {
 			return below(rootOf(n.Args[0]), n.Args[1])
 		} else if ok && f.Sel.Name == "runPath" && len(n.Args) > 0 {
-			return below(kept.Usual()[kept.Run], n.Args[0])
+			return below(statefile.Usual()[statefile.Run], n.Args[0])
 		}
 	case *ast.BasicLit:
 		text := firstText(n)
@@ -88,7 +88,7 @@ var storesElsewhere = map[string]string{
 	"internal/backup/folder":          "a folder of backups is the user's",
 	"internal/backup/restic":          "a repository of restic is the user's",
 	"internal/backup/setup":           "a folder of backups is the user's",
-	"internal/notify/teller":          "it is given its path",
+	"internal/notify/sender":          "it is given its path",
 	"internal/ondisk/verifies":        "it is given its path",
 	"internal/scrub/scrubbed":         "it is given its folder",
 	"internal/view/views":             "it is given its path",
@@ -97,7 +97,7 @@ var storesElsewhere = map[string]string{
 }
 
 func TestEachFileOfANodeIsInTheTable(t *testing.T) {
-	stores, usesTable := map[string]string{}, map[string]bool{"internal/kept": true}
+	stores, usesTable := map[string]string{}, map[string]bool{"internal/statefile": true}
 	for _, f := range load(t).files {
 		if f.test || strings.HasPrefix(f.dir, "scripts/") || strings.HasSuffix(f.dir, "test") {
 			continue
@@ -105,22 +105,22 @@ func TestEachFileOfANodeIsInTheTable(t *testing.T) {
 		if strings.Contains(string(f.source), " stored.Kind") || strings.Contains(string(f.source), "(stored.Kind") {
 			stores[f.dir] = f.name
 		}
-		usesTable[f.dir] = usesTable[f.dir] || slices.Contains(f.imports(), module+"/internal/kept")
+		usesTable[f.dir] = usesTable[f.dir] || slices.Contains(f.imports(), module+"/internal/statefile")
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			// Code may spell out a path of the whole node. That of a resource comes from its row.
 			begin := strings.TrimSuffix(ownPath(n), "/*.res")
-			fits := func(r *kept.Row) bool {
+			fits := func(r *statefile.Row) bool {
 				return !wordInCapitals.MatchString(r.Pattern) && strings.HasPrefix(pathOfRow(r)+"/", begin+"/")
 			}
-			if begin != "" && begin != kept.Usual()[kept.Etc] && !slices.ContainsFunc(kept.Table(), fits) {
-				t.Errorf("%s makes a path that begins with %s: add a row to internal/kept/table.go, and take the path from it", f.name, begin)
+			if begin != "" && begin != statefile.Usual()[statefile.Etc] && !slices.ContainsFunc(statefile.Table(), fits) {
+				t.Errorf("%s makes a path that begins with %s: add a row to internal/statefile/table.go, and take the path from it", f.name, begin)
 			}
 			return true
 		})
 	}
 	for dir, file := range stores {
 		if !usesTable[dir] && storesElsewhere[dir] == "" {
-			t.Errorf("%s stores a file: add a row to internal/kept/table.go, and take the path from it", file)
+			t.Errorf("%s stores a file: add a row to internal/statefile/table.go, and take the path from it", file)
 		}
 	}
 }
@@ -139,17 +139,17 @@ func TestManualListsTheFilesOfTheTable(t *testing.T) {
 			listed = append(listed, m[1])
 		}
 	}
-	covers := func(entry string, r *kept.Row) bool {
-		return entry == pathOfRow(r) || strings.HasSuffix(entry, "/") && path.Clean(entry) != kept.Usual()[kept.VarLib] && strings.HasPrefix(pathOfRow(r)+"/", entry)
+	covers := func(entry string, r *statefile.Row) bool {
+		return entry == pathOfRow(r) || strings.HasSuffix(entry, "/") && path.Clean(entry) != statefile.Usual()[statefile.VarLib] && strings.HasPrefix(pathOfRow(r)+"/", entry)
 	}
 	for _, entry := range listed {
-		if entry != "/var/lib/urbd-witness/" && !slices.ContainsFunc(kept.Table(), func(r *kept.Row) bool { return covers(entry, r) }) {
-			t.Errorf("docs/operating.md lists %s, which is not in internal/kept/table.go", entry)
+		if entry != "/var/lib/urbd-witness/" && !slices.ContainsFunc(statefile.Table(), func(r *statefile.Row) bool { return covers(entry, r) }) {
+			t.Errorf("docs/operating.md lists %s, which is not in internal/statefile/table.go", entry)
 		}
 	}
-	for _, r := range kept.Table() {
+	for _, r := range statefile.Table() {
 		isConfiguration := strings.HasSuffix(r.Pattern, ".res") // The text above the list tells of it.
-		if r.Root != kept.Run && !isConfiguration && !slices.ContainsFunc(listed, func(entry string) bool { return covers(entry, r) }) {
+		if r.Root != statefile.Run && !isConfiguration && !slices.ContainsFunc(listed, func(entry string) bool { return covers(entry, r) }) {
 			t.Errorf("the list of files in docs/operating.md lacks %s", pathOfRow(r))
 		}
 	}

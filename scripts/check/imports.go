@@ -20,9 +20,9 @@ var rules = []rule{
 	{dir: "replication/unit", pure: true},
 	{dir: "internal/digests", pure: true},
 	{dir: "internal/release", pure: true},
-	{dir: "replication/look", allow: []string{"replication/unit"}, pure: true},
+	{dir: "replication/compare", allow: []string{"replication/unit"}, pure: true},
 	{dir: "replication/engine/grains", pure: true},
-	{dir: "replication/checksum", allow: []string{"github.com/zeebo/xxh3", "replication/look"}, pure: true},
+	{dir: "replication/checksum", allow: []string{"github.com/zeebo/xxh3", "replication/compare"}, pure: true},
 	{dir: "internal/atomicfile", allow: []string{"github.com/google/renameio/v2"}},
 	{dir: "internal/textfile", allow: []string{"golang.org/x/text/..."}},
 	{dir: "internal/health/logbook", allow: []string{zerolog}},
@@ -33,7 +33,7 @@ var rules = []rule{
 	{dir: "internal/proc/procfs"},
 	{dir: "internal/filelock", allow: []string{unix}},
 	{dir: "internal/folders"},
-	{dir: "internal/kept", allow: []string{unix}},
+	{dir: "internal/statefile", allow: []string{unix}},
 	{dir: "internal/pause"},
 	{dir: "internal/pattern"},
 	{dir: "ublk/uapi"},
@@ -48,12 +48,12 @@ var rules = []rule{
 	{dir: "replication/md", allow: append([]string{"replication/checksum"}, pureParts...), pure: true},
 	{dir: "replication/internal/session", pure: true},
 	{dir: "replication/internal/transfer", allow: append([]string{"replication/internal/syncrate"}, pureParts...), pure: true},
-	{dir: "replication/internal/lineage", allow: append([]string{"replication/internal/lostdisk", "replication/internal/nodes"}, pureParts...), pure: true},
+	{dir: "replication/internal/generation", allow: append([]string{"replication/internal/lostdisk", "replication/internal/nodes"}, pureParts...), pure: true},
 	{dir: "replication/internal/store", allow: append([]string{"replication/internal/cluster", "replication/internal/findings", "replication/internal/nodes", "replication/internal/uuid9"}, pureParts...), pure: true},
 	{dir: "replication/internal/twopc", allow: []string{"replication/internal/nodes", "replication/state", "transport/wire"}, pure: true},
 	{dir: "replication/internal/kernelpeer", allow: append([]string{"transport/wire"}, standingParts...), pure: true},
-	{dir: "replication/internal/cluster", allow: append([]string{"replication/internal/lineage", "replication/internal/quorum", "replication/internal/record"}, standingParts...), pure: true},
-	{dir: "replication", allow: append([]string{"replication/look", "transport/wire"}, pureParts...), pure: true},
+	{dir: "replication/internal/cluster", allow: append([]string{"replication/internal/generation", "replication/internal/quorum", "replication/internal/record"}, standingParts...), pure: true},
+	{dir: "replication", allow: append([]string{"replication/compare", "transport/wire"}, pureParts...), pure: true},
 
 	// What does the core's I/O.
 	{dir: "transport/keyring", allow: []string{unix}},
@@ -63,9 +63,9 @@ var rules = []rule{
 	{dir: "transport/lanes", allow: []string{"transport/route", "transport/usertls", unix}},
 	{dir: "transport/linkspeed", allow: []string{"github.com/vishvananda/netlink", unix}},
 	{dir: "transport/ktls", allow: []string{"transport/keyring", "transport/usertls", unix}},
-	{dir: "replication/engine", allow: append([]string{"replication", "replication/checksum", "replication/engine/grains", "replication/look", "transport/tcpstate", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
+	{dir: "replication/engine", allow: append([]string{"replication", "replication/checksum", "replication/engine/grains", "replication/compare", "transport/tcpstate", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
 	{dir: "replication/disk", allow: []string{"replication/unit", "replication/md", "ublk/uring", unix, zerolog}},
-	{dir: "replication/sim", allow: []string{"github.com/zeebo/xxh3", "internal/scrub/mend", "replication/...", "transport/wire"}},
+	{dir: "replication/sim", allow: []string{"github.com/zeebo/xxh3", "internal/scrub/repair", "replication/...", "transport/wire"}},
 	{dir: "transport", allow: []string{"transport/...", "internal/digests", "internal/health/logbook", "replication/unit", "ublk/uring", unix, zerolog}},
 	{dir: "ublk/queue", allow: []string{"ublk/uapi", "ublk/uring", unix}},
 	{dir: "ublk", allow: []string{"ublk/...", mountinfo, unix, zerolog}},
@@ -108,15 +108,15 @@ var rules = []rule{
 	{dir: "internal/health/machine", allow: []string{"ublk/uring", mountinfo, unix}},
 	{dir: "internal/health/verbs", allow: append([]string{"control/config/nbdconf", "transport/ktls", "ublk"}, toolParts...)},
 	{dir: "internal/notify", allow: toolParts},
-	{dir: "internal/notify/news", pure: true},
+	{dir: "internal/notify/alerts", pure: true},
 	{dir: "internal/notify/notifyfile", allow: []string{unix}},
-	{dir: "internal/notify/teller", allow: []string{"internal/notify/news", "internal/notify/notifyfile", zerolog}},
+	{dir: "internal/notify/sender", allow: []string{"internal/notify/alerts", "internal/notify/notifyfile", zerolog}},
 	{dir: "internal/provision", allow: append([]string{"replication/state"}, toolParts...)},
 	{dir: "internal/provision/agent", allow: append([]string{"replication/disk", "transport/ktls"}, toolParts...)},
 	{dir: "internal/provision/reshape", allow: []string{"replication/forecast"}, pure: true},
-	{dir: "internal/scrub", allow: []string{"control", "internal/gossip", "internal/health/logbook", "internal/scrub/...", "replication/checksum", "replication/look", "replication/unit", zerolog}},
-	{dir: "internal/scrub/mend", allow: []string{"golang.org/x/sync/semaphore", "replication/look", "replication/unit"}},
-	{dir: "internal/scrub/scrubbed", allow: []string{"internal/scrub/mend", unix}},
+	{dir: "internal/scrub", allow: []string{"control", "internal/gossip", "internal/health/logbook", "internal/scrub/...", "replication/checksum", "replication/compare", "replication/unit", zerolog}},
+	{dir: "internal/scrub/repair", allow: []string{"golang.org/x/sync/semaphore", "replication/compare", "replication/unit"}},
+	{dir: "internal/scrub/scrubbed", allow: []string{"internal/scrub/repair", unix}},
 	{dir: "internal/scrub/verbs", allow: toolParts},
 	{dir: "internal/service", allow: toolParts},
 	{dir: "internal/service/floating", allow: []string{"github.com/mdlayher/arp", "github.com/mdlayher/ndp", "github.com/vishvananda/netlink", unix}},
@@ -127,7 +127,7 @@ var rules = []rule{
 	{dir: "internal/view/verbs", allow: toolParts},
 	{dir: "internal/view/viewer", allow: toolParts},
 	{dir: "internal/view/views", allow: []string{"internal/view/...", "replication/checksum", "replication/engine/...", "replication/unit", unix, zerolog}},
-	{dir: "internal/witness", allow: []string{"internal/notify/news", "internal/notify/notifyfile", "internal/notify/teller", "internal/health/machine", "internal/ondisk/votes", "internal/witness/link", "replication", "replication/state", "replication/uuid", "transport/wire", unix, zerolog}},
+	{dir: "internal/witness", allow: []string{"internal/notify/alerts", "internal/notify/notifyfile", "internal/notify/sender", "internal/health/machine", "internal/ondisk/votes", "internal/witness/link", "replication", "replication/state", "replication/uuid", "transport/wire", unix, zerolog}},
 	{dir: "internal/witness/link", allow: []string{"transport/ktls", "transport/route", "transport/tcpstate", "transport/wire", unix}},
 
 	// The daemon, which wires all this together.
@@ -157,7 +157,7 @@ const (
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
 var chores = []string{
-	"internal/atomicfile", "internal/filelock", "internal/folders", "internal/kept", "internal/jsonform", "internal/pattern", "internal/pause", "internal/proc/procfs", "internal/prose",
+	"internal/atomicfile", "internal/filelock", "internal/folders", "internal/statefile", "internal/jsonform", "internal/pattern", "internal/pause", "internal/proc/procfs", "internal/prose",
 	"internal/release", "internal/stored", "internal/textfile", "internal/unixsock",
 }
 
@@ -176,7 +176,7 @@ var toolParts = []string{
 // standingParts are the values in which the rules of a cluster are written.
 var standingParts = []string{
 	"replication/unit", "replication/state", "replication/uuid",
-	"replication/internal/nodes", "replication/internal/standing", "replication/internal/uuid9",
+	"replication/internal/nodes", "replication/internal/peerreport", "replication/internal/uuid9",
 }
 
 // impure is what a pure package must not see: clocks, files, sockets, threads,

@@ -113,7 +113,7 @@ func TestNoProgramSearchesAMessage(t *testing.T) {
 	for _, f := range shipped {
 		textConstants(f.ast, constants)
 	}
-	isExcused := func(source string) bool {
+	isExempt := func(source string) bool {
 		for _, parts := range notOurMessages {
 			if slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(source, part) }) {
 				return true
@@ -122,7 +122,7 @@ func TestNoProgramSearchesAMessage(t *testing.T) {
 		return false
 	}
 	for _, f := range shipped {
-		for _, source := range slices.DeleteFunc(messageSearches(f.ast, constants), isExcused) {
+		for _, source := range slices.DeleteFunc(messageSearches(f.ast, constants), isExempt) {
 			t.Errorf("%s decides by the words of a message: %s\nHave the message's author hand over a value, such as a state.Cause. "+
 				"If the text is another program's, add it to notOurMessages.", f.name, source)
 		}

@@ -32,7 +32,7 @@ var mayNumberNodes = map[string][][2]string{
 
 func TestMessagesNameNodes(t *testing.T) {
 	used := map[[2]string]bool{}
-	isExcused := func(file, text string) (is bool) {
+	isExempt := func(file, text string) (is bool) {
 		for _, places := range mayNumberNodes {
 			for _, place := range places {
 				if strings.HasPrefix(file, place[0]) && strings.Contains(text, place[1]) {
@@ -47,7 +47,7 @@ func TestMessagesNameNodes(t *testing.T) {
 			continue
 		}
 		for _, text := range numberedTexts(f.ast) {
-			if !isExcused(f.name, text) {
+			if !isExempt(f.name, text) {
 				t.Errorf("%s: %q gives a node's number: give its name", f.name, text)
 			}
 		}

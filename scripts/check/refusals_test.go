@@ -125,13 +125,13 @@ func TestRefusalsNameANextStep(t *testing.T) {
 			continue
 		}
 		for _, message := range unadvised(f.ast) {
-			excused := false
+			exempt := false
 			for part := range unused {
 				if strings.Contains("^"+message+"$", part) {
-					excused, unused[part] = true, false
+					exempt, unused[part] = true, false
 				}
 			}
-			if !excused {
+			if !exempt {
 				t.Errorf("%s: %q names no next step: write it with refusal.Because and Then", f.name, message)
 			}
 		}

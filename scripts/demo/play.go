@@ -114,7 +114,7 @@ func (c *cluster) copyThroughCut() {
 	c.s.act("plugging the cable in: resync of what changed, while the copy goes on")
 	start = time.Now()
 	mark := c.alpha.mark()
-	c.alpha.Mend()
+	c.alpha.Reconnect()
 	changed := c.alpha.watchSync(mark)
 	c.alpha.finish("the copy", cp.Proc)
 	whole := c.alpha.status().dev().Size

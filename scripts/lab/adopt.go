@@ -23,18 +23,18 @@ func (p *Proc) Adopt(pid int) *Proc {
 	if err != nil {
 		t.Fatalf("%s: process %d of %s: %v", p.node.Name, pid, p.name, err)
 	}
-	heir := &Proc{node: p.node, name: p.name, log: p.log, cmd: &exec.Cmd{Process: process}, ended: make(chan struct{})}
+	successor := &Proc{node: p.node, name: p.name, log: p.log, cmd: &exec.Cmd{Process: process}, ended: make(chan struct{})}
 	go func() {
-		defer close(heir.ended)
+		defer close(successor.ended)
 		defer unix.Close(fd)
 		for { // it is our child only when its parent has gone
 			if _, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, -1); err != unix.EINTR {
 				break
 			}
 		}
-		heir.cmd.ProcessState, _ = process.Wait() // nil: somebody else has seen its end
+		successor.cmd.ProcessState, _ = process.Wait() // nil: somebody else has seen its end
 	}()
-	return heir
+	return successor
 }
 
 // Processes returns the processes of n whose first arguments are these.

@@ -141,19 +141,19 @@ func (e Netem) ApplyTo(device string) error {
 	return onLink(device, e.replace)
 }
 
-// mend undoes replace.
-func mend(link netlink.Link) error {
+// reconnect undoes replace.
+func reconnect(link netlink.Link) error {
 	return netlink.QdiscDel(netlink.NewNetem(root(link), netlink.NetemQdiscAttrs{}))
 }
 
 // AddAddress gives the root namespace one more address on the switch.
 func (l *Lab) AddAddress(ip string) error { return addAddress(bridge, ip+"/24") }
 
-// Loopback makes what connects the nodes of the root namespace bad, until MendLoopback.
+// Loopback makes what connects the nodes of the root namespace bad, until ReconnectLoopback.
 func (l *Lab) Loopback(e Netem) { l.link("lo", e.replace) }
 
-// MendLoopback undoes Loopback.
-func (l *Lab) MendLoopback() { l.link("lo", mend) }
+// ReconnectLoopback undoes Loopback.
+func (l *Lab) ReconnectLoopback() { l.link("lo", reconnect) }
 
 // Cut loses every packet to and from n; the carrier stays, as with a cable that
 // breaks behind a switch.
@@ -166,8 +166,8 @@ func (n *Node) Cut() {
 	n.cut = true
 }
 
-// Mend undoes Degrade and Cut.
-func (n *Node) Mend() {
+// Reconnect undoes Degrade and Cut.
+func (n *Node) Reconnect() {
 	n.lab.t.Helper()
 	if n.wire != nil {
 		n.Degrade(Netem{})
@@ -180,6 +180,6 @@ func (n *Node) Mend() {
 		})
 		return
 	}
-	n.lab.link(n.port(), mend)
-	n.change("reconnect eth0", func() error { return onLink("eth0", mend) })
+	n.lab.link(n.port(), reconnect)
+	n.change("reconnect eth0", func() error { return onLink("eth0", reconnect) })
 }

@@ -11,7 +11,7 @@ import (
 
 var (
 	crashImages = flag.Int("crash-images", 0, "attach so many images of what power cuts leave of meta data")
-	perLife     = flag.Int("images-per-run", 1000, "of them from each seed")
+	perRun      = flag.Int("images-per-run", 1000, "of them from each seed")
 )
 
 func init() {
@@ -22,7 +22,7 @@ func init() {
 func crashes() int {
 	start := time.Now()
 	if *first != 0 {
-		report, fail := sim.CrashImages(*first, *perLife, func(line string) { fmt.Println(line) })
+		report, fail := sim.CrashImages(*first, *perRun, func(line string) { fmt.Println(line) })
 		fmt.Println(report)
 		return crashFailed(*first, fail)
 	}
@@ -41,7 +41,7 @@ func crashes() int {
 				if stop {
 					return
 				}
-				report, fail := sim.CrashImages(seed, *perLife, nil)
+				report, fail := sim.CrashImages(seed, *perRun, nil)
 				mu.Lock()
 				total.Add(report)
 				failed += crashFailed(seed, fail)
@@ -58,6 +58,6 @@ func crashFailed(seed uint64, fail *sim.Failure) int {
 	if fail == nil {
 		return 0
 	}
-	fmt.Printf("seed %d FAILED: %s\nagain: go run ./scripts/sim -crash-images 1 -images-per-run %d -seed %d\n", seed, fail.What, *perLife, seed)
+	fmt.Printf("seed %d FAILED: %s\nagain: go run ./scripts/sim -crash-images 1 -images-per-run %d -seed %d\n", seed, fail.What, *perRun, seed)
 	return 1
 }

@@ -21,35 +21,35 @@ import (
 )
 
 var (
-	seeds    = flag.Uint64("seeds", 100, "how many seeds")
-	first    = flag.Uint64("seed", 0, "only this seed, with its whole trace")
-	from     = flag.Uint64("from", 1, "the first of the seeds; 0: one that nobody has run before, which is printed")
-	chapters = flag.Int("chapters", 3, "chapters of trouble in each run")
-	cover    = flag.Bool("cover", false, "print what happened how often")
-	keep     = flag.Bool("k", false, "go on after a failure")
-	full     = flag.Bool("full", false, "full runs: at least 10 simulated minutes and 2,000 requests, all kinds of faults; -chapters does not count")
-	claim    = flag.Bool("claims", false, "fail if something that full runs claim to test never happened")
-	shrink   = flag.Bool("shrink", false, "with -seed: cut down the full run of a seed that fails")
-	looks    = flag.Int("steps", 0, "a full run ends after so many steps, 0: when it is long enough")
-	mute     = flag.String("mute", "", "steps of a full run at which nothing happens, as 1-5,9")
-	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
-	cluster  = flag.Bool("cluster", false, "runs of clusters of 2 to 7 nodes")
-	defaults = flag.Bool("defaults", false, "runs of pairs and small clusters with no option set, whose operator promotes any node at any time")
-	skewed   = flag.Bool("skewed", false, "with -cluster: each run leaves some troubles out, and has others often")
-	kernels  = flag.Bool("kernels", false, "with -cluster: the nodes take each other for kernel DRBD")
-	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
-	far      = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
-	lossy    = flag.Bool("lossy", false, "the network loses segments, so any packet may hold up its stream for up to 200 ms")
-	wide     = flag.Bool("wide", false, "with -cluster: the volume has more extents than the activity log has slots")
-	races    = flag.Bool("races", false, "with -cluster: short troubles happen while a write has reached only some disks")
-	rot      = flag.Bool("corruption", false, "with -cluster: disks get bad sectors and silent corruption, and scrubs meet all other troubles")
-	sums     = flag.Bool("checksums", false, "most disks keep checksums, and every read meets corruption; a pair needs -level 124")
-	sick     = flag.Bool("sick", false, "with -cluster: one node has a fault that stays, and the others have to write meanwhile")
-	stalls   = flag.Bool("stalls", false, "with -cluster: one stream of a connection is often held up while the other goes on")
-	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
-	sizes    = flag.String("nodes", "", "with -cluster: skip the seeds whose cluster has another number of nodes than these, as 2-3,5")
-	jobs     = flag.Int("j", runtime.NumCPU(), "runs at the same time")
-	digests  = flag.Bool("digests", false, "print the digest of each run, which is equal for equal runs")
+	seeds      = flag.Uint64("seeds", 100, "how many seeds")
+	first      = flag.Uint64("seed", 0, "only this seed, with its whole trace")
+	from       = flag.Uint64("from", 1, "the first of the seeds; 0: one that nobody has run before, which is printed")
+	chapters   = flag.Int("chapters", 3, "chapters of trouble in each run")
+	cover      = flag.Bool("cover", false, "print what happened how often")
+	keep       = flag.Bool("k", false, "go on after a failure")
+	full       = flag.Bool("full", false, "full runs: at least 10 simulated minutes and 2,000 requests, all kinds of faults; -chapters does not count")
+	claim      = flag.Bool("claims", false, "fail if something that full runs claim to test never happened")
+	shrink     = flag.Bool("shrink", false, "with -seed: cut down the full run of a seed that fails")
+	steps      = flag.Int("steps", 0, "a full run ends after so many steps, 0: when it is long enough")
+	mute       = flag.String("mute", "", "steps of a full run at which nothing happens, as 1-5,9")
+	level      = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
+	cluster    = flag.Bool("cluster", false, "runs of clusters of 2 to 7 nodes")
+	defaults   = flag.Bool("defaults", false, "runs of pairs and small clusters with no option set, whose operator promotes any node at any time")
+	skewed     = flag.Bool("skewed", false, "with -cluster: each run leaves some troubles out, and has others often")
+	kernels    = flag.Bool("kernels", false, "with -cluster: the nodes take each other for kernel DRBD")
+	v08        = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
+	far        = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
+	lossy      = flag.Bool("lossy", false, "the network loses segments, so any packet may hold up its stream for up to 200 ms")
+	wide       = flag.Bool("wide", false, "with -cluster: the volume has more extents than the activity log has slots")
+	races      = flag.Bool("races", false, "with -cluster: short troubles happen while a write has reached only some disks")
+	corruption = flag.Bool("corruption", false, "with -cluster: disks get bad sectors and silent corruption, and scrubs meet all other troubles")
+	sums       = flag.Bool("checksums", false, "most disks keep checksums, and every read meets corruption; a pair needs -level 124")
+	sick       = flag.Bool("sick", false, "with -cluster: one node has a fault that stays, and the others have to write meanwhile")
+	stalls     = flag.Bool("stalls", false, "with -cluster: one stream of a connection is often held up while the other goes on")
+	aimed      = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
+	sizes      = flag.String("nodes", "", "with -cluster: skip the seeds whose cluster has another number of nodes than these, as 2-3,5")
+	jobs       = flag.Int("j", runtime.NumCPU(), "runs at the same time")
+	digests    = flag.Bool("digests", false, "print the digest of each run, which is equal for equal runs")
 )
 
 func main() {
@@ -73,22 +73,22 @@ func main() {
 	os.Exit(many())
 }
 
-// live simulates the run of a pair, or of a cluster.
-func live(o sim.Options) sim.Life {
+// runSeed simulates the run of a pair, or of a cluster.
+func runSeed(o sim.Options) sim.Result {
 	if *defaults {
-		return sim.LiveWithoutOptions(o)
+		return sim.RunWithoutOptions(o)
 	}
 	if *cluster {
-		return sim.LiveCluster(o)
+		return sim.RunCluster(o)
 	}
-	return sim.Live(o)
+	return sim.RunPair(o)
 }
 
 // one shows the run of one seed.
 func one(seed uint64) int {
 	o := options(seed)
 	o.Log = func(line string) { fmt.Println(line) }
-	if l := live(o); l.Fail != nil {
+	if l := runSeed(o); l.Fail != nil {
 		fmt.Printf("FAILED: %s\n", l.Fail.What)
 		return 1
 	}
@@ -97,7 +97,7 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Kernels: *kernels, Far: *far, Stalls: *stalls, Races: *races, Sick: *sick, Rot: *rot,
+	o := sim.Options{Seed: seed, Chapters: *chapters, Steps: *steps, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Kernels: *kernels, Far: *far, Stalls: *stalls, Races: *races, Sick: *sick, Corruption: *corruption,
 		Checksums: *sums, Lossy: *lossy, Wide: *wide}
 	if *full || *shrink {
 		o.Chapters = 0
@@ -131,7 +131,7 @@ type run struct {
 	sync.Mutex
 	next, end uint64
 	sizes     []int // Only clusters of so many nodes are lived. If it is nil, all are.
-	lived     int
+	finished  int
 	total     sim.Coverage
 	failed    int
 	requests  int
@@ -164,9 +164,9 @@ func many() int {
 		}
 	}
 	if r.sizes != nil {
-		fmt.Printf("skipped for their number of nodes: %d seeds\n", int(r.next-*from)-r.lived)
+		fmt.Printf("skipped for their number of nodes: %d seeds\n", int(r.next-*from)-r.finished)
 	}
-	fmt.Printf("%d seeds, %d failed, %v; %d requests, %v simulated, digest %016x\n", r.lived, r.failed, time.Since(start).Round(time.Millisecond),
+	fmt.Printf("%d seeds, %d failed, %v; %d requests, %v simulated, digest %016x\n", r.finished, r.failed, time.Since(start).Round(time.Millisecond),
 		r.requests, time.Duration(r.simulated).Round(time.Second), r.digest)
 	if r.failed > 0 || unmet > 0 {
 		return 1
@@ -192,13 +192,13 @@ func (r *run) work() {
 			continue
 		}
 		spins := time.AfterFunc(endless, func() { panic(fmt.Sprintf("seed %d FAILED: it does not end\nagain: %s", seed, again(options(seed)))) })
-		l := live(options(seed))
+		l := runSeed(options(seed))
 		spins.Stop()
 		r.Lock()
 		for k, v := range l.Cover {
 			r.total[k] += v
 		}
-		r.lived++
+		r.finished++
 		r.requests += l.IOs
 		r.simulated += l.Time
 		r.digest += l.Digest
@@ -218,7 +218,7 @@ func report(seed uint64, fail *sim.Failure) {
 	o := options(seed)
 	if !*keep {
 		o.Log = func(string) {} // the same run, with its trace kept
-		for _, line := range live(o).Fail.Trace {
+		for _, line := range runSeed(o).Fail.Trace {
 			fmt.Println(line)
 		}
 	}
@@ -250,7 +250,7 @@ func again(o sim.Options) string {
 		if o.Races {
 			s += " -races"
 		}
-		if o.Rot {
+		if o.Corruption {
 			s += " -corruption"
 		}
 		if o.Sick {
@@ -277,8 +277,8 @@ func again(o sim.Options) string {
 		return fmt.Sprintf("%s -chapters %d", s, o.Chapters)
 	}
 	s += " -full"
-	if o.Looks > 0 {
-		s += fmt.Sprintf(" -steps %d", o.Looks)
+	if o.Steps > 0 {
+		s += fmt.Sprintf(" -steps %d", o.Steps)
 	}
 	if len(o.Mute) > 0 {
 		s += " -mute " + ranges(o.Mute)

@@ -105,7 +105,7 @@ func search(defect string) (where string, fail *sim.Failure) {
 	if seed, fail := find(defect, *seeds, simulate); fail != nil {
 		return fmt.Sprint(seed), fail
 	}
-	if seed, fail := find(defect, *seeds/10, fullLives); fail != nil {
+	if seed, fail := find(defect, *seeds/10, fullRuns); fail != nil {
 		return fmt.Sprintf("full %d", seed), fail
 	}
 	if seed, fail := find(defect, *seeds/10, powerCuts); fail != nil {
@@ -114,28 +114,28 @@ func search(defect string) (where string, fail *sim.Failure) {
 	return "", nil
 }
 
-// life runs one seed.
-type life struct {
-	what string
-	live func(seed uint64) *sim.Failure
+// runKind runs one seed.
+type runKind struct {
+	what    string
+	runSeed func(seed uint64) *sim.Failure
 }
 
 var (
-	simulate = life{"run", func(seed uint64) *sim.Failure {
+	simulate = runKind{"run", func(seed uint64) *sim.Failure {
 		_, fail := sim.Simulate(seed, *chapters, nil)
 		return fail
 	}}
-	urbdPairs = life{"urbd", func(seed uint64) *sim.Failure {
-		return sim.Live(sim.Options{Seed: seed, Chapters: *chapters, Level: 124}).Fail
+	urbdPairs = runKind{"urbd", func(seed uint64) *sim.Failure {
+		return sim.RunPair(sim.Options{Seed: seed, Chapters: *chapters, Level: 124}).Fail
 	}}
-	fullLives    = life{"full", func(seed uint64) *sim.Failure { return sim.Live(sim.Options{Seed: seed}).Fail }}
-	clusters     = life{"cluster", func(seed uint64) *sim.Failure { return sim.LiveCluster(sim.Options{Seed: seed}).Fail }}
-	wideClusters = life{"wide", func(seed uint64) *sim.Failure { return sim.LiveCluster(sim.Options{Seed: seed, Wide: true}).Fail }}
-	powerCuts    = life{"images", func(seed uint64) *sim.Failure {
+	fullRuns     = runKind{"full", func(seed uint64) *sim.Failure { return sim.RunPair(sim.Options{Seed: seed}).Fail }}
+	clusters     = runKind{"cluster", func(seed uint64) *sim.Failure { return sim.RunCluster(sim.Options{Seed: seed}).Fail }}
+	wideClusters = runKind{"wide", func(seed uint64) *sim.Failure { return sim.RunCluster(sim.Options{Seed: seed, Wide: true}).Fail }}
+	powerCuts    = runKind{"images", func(seed uint64) *sim.Failure {
 		_, fail := sim.CrashImages(seed, 300, nil)
 		return fail
 	}}
-	checksumCrashes = life{"checksums", func(seed uint64) *sim.Failure {
+	checksumCrashes = runKind{"checksums", func(seed uint64) *sim.Failure {
 		if found := sumcrash.Live(seed, nil).Failure; found != "" {
 			return &sim.Failure{What: found}
 		}
@@ -144,7 +144,7 @@ var (
 )
 
 // find returns the first seed that fails with the defect and passes without.
-func find(defect string, budget uint64, l life) (uint64, *sim.Failure) {
+func find(defect string, budget uint64, l runKind) (uint64, *sim.Failure) {
 	batch := uint64(*jobs) * 4
 	for at, end := *from, *from+budget; at < end; at += batch {
 		n := min(batch, end-at)
@@ -158,7 +158,7 @@ func find(defect string, budget uint64, l life) (uint64, *sim.Failure) {
 }
 
 // isSound tells whether a seed passes without a defect.
-func (l life) isSound(seed uint64) bool {
+func (l runKind) isSound(seed uint64) bool {
 	key := fmt.Sprint(l.what, seed)
 	ok, known := sound[key]
 	if !known {
@@ -169,7 +169,7 @@ func (l life) isSound(seed uint64) bool {
 }
 
 // all runs n seeds with a defect, and returns their failures.
-func (l life) all(defect string, at, n uint64) []*sim.Failure {
+func (l runKind) all(defect string, at, n uint64) []*sim.Failure {
 	plant(defect)
 	found := make([]*sim.Failure, n)
 	room := make(chan struct{}, *jobs)
@@ -179,7 +179,7 @@ func (l life) all(defect string, at, n uint64) []*sim.Failure {
 		room <- struct{}{}
 		go func() {
 			defer wg.Done()
-			found[i] = l.live(at + i)
+			found[i] = l.runSeed(at + i)
 			<-room
 		}()
 	}

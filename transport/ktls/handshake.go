@@ -19,7 +19,7 @@ type Options struct {
 	Timeout time.Duration // of a handshake
 
 	// OnHandshake gets the certificates that the handshakes of a connection have shown. It may be nil.
-	Met func(*Meeting)
+	OnHandshake func(*HandshakeInfo)
 }
 
 // Secure does the handshake on c, within its deadline, and hands the keys to the kernel. The peer's certificate has to

@@ -13,10 +13,10 @@ import (
 // predicts whether the next handshake with a peer will succeed, and until when.
 
 // HandshakeInfo has the certificates that the handshakes of one connection have shown. It does not change afterwards.
-type Meeting struct{ client, server encounter }
+type HandshakeInfo struct{ client, server roleInfo }
 
 // roleInfo is the part of a HandshakeInfo for one of our two roles, client or server.
-type encounter struct {
+type roleInfo struct {
 	peer, own []*x509.Certificate // chains as they are shown, the node's certificate first
 
 	// The trust store of this role accepted these chains at the time. It need not: a role may
@@ -26,27 +26,27 @@ type encounter struct {
 
 // InfoOf returns the HandshakeInfo for a peer that has shown these chains to us as the client and as the server. One of
 // them is nil where we had the same role on both streams.
-func (cr *Credentials) Met(toClient, toServer []*x509.Certificate) *Meeting {
-	meet := func(r *role, peer, other []*x509.Certificate) encounter {
+func (cr *Credentials) InfoOf(toClient, toServer []*x509.Certificate) *HandshakeInfo {
+	meet := func(r *role, peer, other []*x509.Certificate) roleInfo {
 		if peer == nil {
 			peer = other
 		}
 		now := time.Now()
-		return encounter{peer, r.chain, r.trusts(peer, now) == nil, r.trusts(r.chain, now) == nil}
+		return roleInfo{peer, r.chain, r.trusts(peer, now) == nil, r.trusts(r.chain, now) == nil}
 	}
-	return &Meeting{meet(&cr.client, toClient, toServer), meet(&cr.server, toServer, toClient)}
+	return &HandshakeInfo{meet(&cr.client, toClient, toServer), meet(&cr.server, toServer, toClient)}
 }
 
 // Predict says why a handshake at the given time would fail with the peer of that name. It returns nil if nothing is
 // known against it. It assumes that the peer shows the same certificates as in the last handshake, and verifies ours as
 // we would. If last is nil, it checks only our certificates.
-func (cr *Credentials) Foresee(last *Meeting, peer string, at time.Time) error {
+func (cr *Credentials) Predict(last *HandshakeInfo, peer string, at time.Time) error {
 	if last == nil {
-		last = &Meeting{}
+		last = &HandshakeInfo{}
 	}
 	for i, r := range []*role{&cr.client, &cr.server} {
-		e := []*encounter{&last.client, &last.server}[i]
-		if err := r.foreseeOwn(e, at); err != nil {
+		e := []*roleInfo{&last.client, &last.server}[i]
+		if err := r.predictOwn(e, at); err != nil {
 			return fmt.Errorf("this node's certificate: %w", err)
 		}
 		if !e.peerTrusted {
@@ -59,8 +59,8 @@ func (cr *Credentials) Foresee(last *Meeting, peer string, at time.Time) error {
 	return nil
 }
 
-func (r *role) foreseeOwn(e *encounter, at time.Time) error {
-	for _, c := range r.lineage(r.chain) {
+func (r *role) predictOwn(e *roleInfo, at time.Time) error {
+	for _, c := range r.chainOf(r.chain) {
 		switch {
 		case at.After(c.NotAfter):
 			return fmt.Errorf("%q expired at %s", c.Subject, stamp(c.NotAfter))
@@ -106,7 +106,7 @@ func knownAs(c *x509.Certificate) []string {
 // chainOf returns a node's certificate and those of the authorities above it, as far as they are in the trust store or
 // were shown. It goes by names and key identifiers and checks no signature. Of an authority that was renewed it takes
 // the certificate that lasts longest.
-func (r *role) lineage(shown []*x509.Certificate) []*x509.Certificate {
+func (r *role) chainOf(shown []*x509.Certificate) []*x509.Certificate {
 	line := shown[:1:1]
 	for {
 		c := line[len(line)-1]
@@ -140,9 +140,9 @@ type Expiry struct {
 
 // Expiry returns the earliest expiry among our certificates, those that the peer showed in the last handshake, if there
 // was one, and the authorities of both. It is cheap.
-func (cr *Credentials) Expiry(last *Meeting) (first Expiry) {
+func (cr *Credentials) Expiry(last *HandshakeInfo) (first Expiry) {
 	look := func(r *role, shown []*x509.Certificate, peers bool) {
-		for _, c := range r.lineage(shown) {
+		for _, c := range r.chainOf(shown) {
 			if first.At.IsZero() || c.NotAfter.Before(first.At) {
 				first = Expiry{c.NotAfter, c.Subject.String(), peers}
 			}

@@ -18,12 +18,12 @@ func lasts(d time.Duration) func(*x509.Certificate) {
 func revoked(c *x509.Certificate) { c.SerialNumber = ktlstest.Revoked }
 
 // meeting is that of two nodes by their configuration files.
-func meeting(ours, theirs string) *Meeting {
-	return must(Load(Keys{}, ours)).Met(must(Load(Keys{}, theirs)).server.chain, nil)
+func meeting(ours, theirs string) *HandshakeInfo {
+	return must(Load(Keys{}, ours)).InfoOf(must(Load(Keys{}, theirs)).server.chain, nil)
 }
 
 // Each case is what two nodes had when they connected, and what this node has two days later.
-func TestForesee(t *testing.T) {
+func TestPredict(t *testing.T) {
 	ca, other, brief := ktlstest.New(t), ktlstest.New(t), ktlstest.New(t, lasts(day))
 	alpha, beta := ca.Node("alpha", ca), ca.Node("beta", ca)
 	crossed := other.Node("alpha", ca)
@@ -43,20 +43,20 @@ func TestForesee(t *testing.T) {
 		"the peer's authority":     {ca.Node("alpha", brief), brief.Node("beta", ca), ca.Node("alpha", brief), peers, "expired"},
 		"we trust another one now": {alpha, beta, other.Node("alpha", other), peers, "unknown authority"},
 	} {
-		err := must(Load(Keys{}, c.oursNow)).Foresee(meeting(c.ours, c.theirs), "beta", time.Now().Add(2*day))
+		err := must(Load(Keys{}, c.oursNow)).Predict(meeting(c.ours, c.theirs), "beta", time.Now().Add(2*day))
 		if (err == nil) != (c.why == "") || err != nil && !(strings.HasPrefix(err.Error(), c.whose) && strings.Contains(err.Error(), c.why)) {
 			t.Errorf("%s: %v, want %q, %q", name, err, c.whose, c.why)
 		}
 	}
 }
 
-func TestForeseeRevokedPeer(t *testing.T) {
+func TestPredictRevokedPeer(t *testing.T) {
 	ca := ktlstest.New(t)
 	alpha := ca.Node("alpha", ca)
 	before := must(Load(Keys{}, alpha))
 	before.client.revoked, before.server.revoked = nil, nil
-	last := before.Met(nil, must(Load(Keys{}, ca.Node("beta", ca, revoked))).client.chain)
-	if err := must(Load(Keys{}, alpha)).Foresee(last, "beta", time.Now()); err == nil || !strings.Contains(err.Error(), "revoked") {
+	last := before.InfoOf(nil, must(Load(Keys{}, ca.Node("beta", ca, revoked))).client.chain)
+	if err := must(Load(Keys{}, alpha)).Predict(last, "beta", time.Now()); err == nil || !strings.Contains(err.Error(), "revoked") {
 		t.Error(err)
 	}
 }

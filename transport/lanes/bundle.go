@@ -192,14 +192,14 @@ func (b *Bundle) Paths() (paths []route.Path) {
 }
 
 // Release closes the lane with an index, if there is one.
-func (b *Bundle) Release(place int) error {
+func (b *Bundle) Release(slot int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	l := b.lanes[place]
+	l := b.lanes[slot]
 	if l == nil {
 		return nil
 	}
-	b.lanes[place] = nil
+	b.lanes[slot] = nil
 	defer close(l.gone)
 	return l.Sockets.close()
 }
@@ -217,8 +217,8 @@ func (b *Bundle) Close() error {
 		cancel()
 	}
 	err := unix.Close(b.Bell)
-	for place := range Most {
-		err = errors.Join(err, b.Release(place))
+	for slot := range Most {
+		err = errors.Join(err, b.Release(slot))
 	}
 	return err
 }

@@ -66,7 +66,7 @@ func (cs *calls) answer(ctx context.Context, p Params, path route.Path, data, co
 	if p.Encryption != nil {
 		p.Encryption = &Encryption{Demanded: true, Joins: p.Encryption.Joins}
 	}
-	a := &attempt{p: &p, path: path, data: data, control: control, resolve: true, doubtsCaller: true,
+	a := &attempt{p: &p, path: path, data: data, control: control, resolve: true, peerIsUnverified: true,
 		challenges: &cs.connector.challenges, kernel: &cs.connector.kernel}
 	peek(ctx, data, make([]byte, 1), p.SockCheckTimeo) // The caller speaks first, and checks its sockets before that.
 	res, err := a.handshake(ctx)

@@ -151,16 +151,16 @@ type attempt struct {
 
 	challenges *challenges // of all that this node connects
 
-	data, control *net.TCPConn // nil: not there yet
-	path          route.Path   // of both
-	early         socket       // came in while we were connecting
-	astray        bool         // the last one that came in was over another path than ours
-	deaf          bool         // it was logged that a path is of no use
-	resolve       bool         // RESOLVE_CONFLICTS: control was accepted
-	dialed        bool         // data was not accepted
-	crossings     int          // so far
-	hurry         bool         // Retry ended the last turn
-	peerHasSpoken bool         // it has begun the handshake
+	data, control   *net.TCPConn // nil: not there yet
+	path            route.Path   // of both
+	early           socket       // came in while we were connecting
+	isOnOtherPath   bool         // the last one that came in was over another path than ours
+	hasWarnedOfPath bool         // it was logged that a path is of no use
+	resolve         bool         // RESOLVE_CONFLICTS: control was accepted
+	dialed          bool         // data was not accepted
+	crossings       int          // so far
+	hurry           bool         // Retry ended the last turn
+	peerHasSpoken   bool         // it has begun the handshake
 
 	kernel      *kernelTLS
 	secret      []byte       // of the connection, once it is encrypted without certificates
@@ -171,8 +171,8 @@ type attempt struct {
 
 	dataEnds, controlEnds ktls.Ends // of the TLS handshakes, with certificates or without
 
-	doubtsCaller bool // the peer has called from an address that no path names
-	isDoubted    bool // the peer says that of us
+	peerIsUnverified bool // the peer has called from an address that no path names
+	isUnverified     bool // the peer says that of us
 
 	chunked bool // the sockets are a lane
 	joins   bool // of a connection that is up
@@ -226,8 +226,8 @@ func (a *attempt) usable() ([]route.Path, error) {
 	if len(paths) == 0 {
 		return nil, err
 	}
-	if err != nil && !a.deaf {
-		a.deaf = true
+	if err != nil && !a.hasWarnedOfPath {
+		a.hasWarnedOfPath = true
 		a.p.Log.Warn().Err(err).Msg("a path is of no use for now: going on with the others")
 	}
 	if a.begun() {
@@ -314,7 +314,7 @@ func (a *attempt) accept(ctx, turn context.Context) (again bool) {
 	if a.early = (socket{}); s.conn == nil {
 		select {
 		case s = <-a.w.conns:
-		case <-time.After(a.patience()):
+		case <-time.After(a.acceptTimeout()):
 			return false
 		case <-turn.Done():
 			return false
@@ -324,7 +324,7 @@ func (a *attempt) accept(ctx, turn context.Context) (again bool) {
 }
 
 // acceptTimeout is how long accept waits. As a rule that is connect-int, with a jitter of a seventh.
-func (a *attempt) patience() time.Duration {
+func (a *attempt) acceptTimeout() time.Duration {
 	d := a.p.ConnectInt
 	switch {
 	case a.crossings == 0 && a.namesItself() && a.begun(): // the other stream may be ours to make
@@ -352,7 +352,7 @@ func (a *attempt) yields() bool {
 	switch {
 	case a.crossings > addressesDecide:
 		return a.p.coin()
-	case a.astray: // each would compare the addresses of another path
+	case a.isOnOtherPath: // each would compare the addresses of another path
 		return a.p.NodeID > a.p.PeerNodeID
 	}
 	return a.path.Local.Compare(a.path.Remote) > 0
@@ -387,14 +387,14 @@ func (a *attempt) sort(ctx context.Context, s socket) (crossed bool) {
 
 // take puts s into slot, in place of what is there.
 func (a *attempt) take(slot **net.TCPConn, s socket, crossed string) bool {
-	a.astray = !s.path.Alike(a.path) && a.moveTo(s.path)
+	a.isOnOtherPath = !s.path.Alike(a.path) && a.moveTo(s.path)
 	was := *slot != nil
 	if was {
 		a.p.Log.Warn().Msg(crossed)
 	}
 	drop(slot)
 	*slot = s.conn
-	return was || a.astray
+	return was || a.isOnOtherPath
 }
 
 // sendFirst sends one of the two packets that say what a socket is for.

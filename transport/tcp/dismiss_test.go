@@ -21,7 +21,7 @@ func TestDismissalHasToBeProved(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := encrypting(t)
-			a.Key, b.Key, a.Memory, a.Secret, b.Secret = keyOf(1), keyOf(2), &memory{publicKeyOf(2)}, "s", "s"
+			a.Key, b.Key, a.KeyStore, a.Secret, b.Secret = keyOf(1), keyOf(2), &memory{publicKeyOf(2)}, "s", "s"
 			c.change(&a, &b)
 			ctx, end := context.WithCancel(testContext(t))
 			var stayer sync.WaitGroup

@@ -86,10 +86,10 @@ func (a *attempt) encrypt(ctx context.Context) (err error) {
 
 func (a *attempt) derive(ctx context.Context, c *net.TCPConn, secret []byte, purpose string) (d *ktls.Derived, err error) {
 	err = within(ctx, c, a.p.firstTimeout()+a.p.SockCheckTimeo, func() error { // The peer may still be checking its sockets.
-		if a.doubtsCaller {
+		if a.peerIsUnverified {
 			d, err = ktls.DeriveAfterProof(c, secret, purpose)
 		} else {
-			d, err = ktls.Derive(c, secret, purpose, !a.dialed || a.isDoubted)
+			d, err = ktls.Derive(c, secret, purpose, !a.dialed || a.isUnverified)
 		}
 		return err
 	})

@@ -30,7 +30,7 @@ type greeting struct {
 // greet exchanges P_CONNECTION_FEATURES, and then P_HELLO with a peer that knows it. heard is the peer's feature packet
 // from an earlier exchange of this attempt, or nil. Mirrors drbd_do_features.
 func (a *attempt) greet(ctx context.Context, heard *wire.Features) (*greeting, error) {
-	listensFirst := heard == nil && (a.p.listensFirst || a.peerHasSpoken || a.doubtsCaller)
+	listensFirst := heard == nil && (a.p.listensFirst || a.peerHasSpoken || a.peerIsUnverified)
 	a.p.listensFirst = false
 	ours := a.offer(heard)
 	if !listensFirst {
@@ -87,12 +87,12 @@ func (a *attempt) offer(theirs *wire.Features) *wire.Features {
 func (a *attempt) options() (o wire.Options) {
 	p := a.p
 	for option, applies := range map[wire.Options]bool{
-		wire.DoubtsCaller: a.doubtsCaller,
-		wire.BareSecret:   p.Secret != "" && p.CramAlg == "" && !p.AnySecret,
-		wire.Encrypts:     p.Encryption != nil,
-		wire.Renewal:      p.Renewal,
-		wire.Renewable:    p.Encryption != nil || p.TLS != nil,
-		wire.Pair:         p.PrefersLevel101,
+		wire.UnverifiedCaller: a.peerIsUnverified,
+		wire.BareSecret:       p.Secret != "" && p.CramAlg == "" && !p.AnySecret,
+		wire.Encrypts:         p.Encryption != nil,
+		wire.Renewal:          p.Renewal,
+		wire.Renewable:        p.Encryption != nil || p.TLS != nil,
+		wire.Pair:             p.PrefersLevel101,
 	} {
 		if applies {
 			o |= option

@@ -63,7 +63,7 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	case a.secret != nil: // The keys have proved the secret.
 	case alg != "":
 		err = a.authenticate(ctx, l, alg)
-	case a.p.Secret != "" && !a.p.AnySecret && !a.p.ExcusesSecret:
+	case a.p.Secret != "" && !a.p.AnySecret && !a.p.WaivesSecret:
 		err = errSecretUnproved
 	}
 	if err == nil && theirs.Options&wire.Dismisses != 0 {
@@ -89,9 +89,9 @@ func (a *attempt) encryptIfOffered(ctx context.Context, theirs *greeting) (*gree
 		}
 		return theirs, nil
 	}
-	a.isDoubted = theirs.Options&wire.DoubtsCaller != 0 && a.dialed && a.p.roams()
+	a.isUnverified = theirs.Options&wire.UnverifiedCaller != 0 && a.dialed && a.p.roams()
 	err := a.encrypt(ctx)
-	if err != nil && a.isDoubted && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, io.EOF) {
+	if err != nil && a.isUnverified && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, io.EOF) {
 		return nil, fail(ErrAuthentication, "authentication: we call from an address that the peer does not know, and it has not accepted our shared-secret: %w", err)
 	}
 	if err == nil {

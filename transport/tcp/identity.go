@@ -16,7 +16,7 @@ import (
 
 // KeyStore has the key that a node knows of one peer from earlier connections. Its methods do not wait, and any
 // goroutine may call them.
-type Memory interface {
+type KeyStore interface {
 	// Known returns the key that the peer has to prove, or nil, or LostKey.
 	Known() ed25519.PublicKey
 	// Remember takes the key of a peer that has got through the handshake. It returns false if another key is known by now.
@@ -38,10 +38,10 @@ var (
 func (a *attempt) isEncrypted() bool { return a.p.TLS != nil || a.secret != nil }
 
 func (p *Params) knownKey() ed25519.PublicKey {
-	if p.Memory == nil || p.TLS == nil && p.Encryption == nil { // Under 'tls no' our own administrator does without.
+	if p.KeyStore == nil || p.TLS == nil && p.Encryption == nil { // Under 'tls no' our own administrator does without.
 		return nil
 	}
-	return p.Memory.Known()
+	return p.KeyStore.Known()
 }
 
 func signedText(exported [32]byte) []byte {
@@ -118,7 +118,7 @@ func (a *attempt) checkBinding(ours, theirs *wire.Proof) error {
 // remember stores the peer's key after a handshake that has succeeded. A renewal stores nothing, because it must not
 // undo an administrator's command.
 func (a *attempt) remember(shown ed25519.PublicKey) error {
-	if shown != nil && a.p.Memory != nil && !a.p.Renewal && !a.p.Memory.Remember(shown) {
+	if shown != nil && a.p.KeyStore != nil && !a.p.Renewal && !a.p.KeyStore.Remember(shown) {
 		return errOtherKey
 	}
 	return nil

@@ -35,7 +35,7 @@ func publicKeyOf(fill byte) ed25519.PublicKey { return keyOf(fill)().Public().(e
 
 func TestNodesRememberEachOther(t *testing.T) {
 	a, b := encrypting(t)
-	a.Key, b.Key, a.Memory, b.Memory = keyOf(1), keyOf(2), &memory{}, &memory{}
+	a.Key, b.Key, a.KeyStore, b.KeyStore = keyOf(1), keyOf(2), &memory{}, &memory{}
 	for range 2 {
 		na, nb := pair(testContext(t), a, b, 0)
 		if na.err != nil || nb.err != nil {
@@ -43,8 +43,8 @@ func TestNodesRememberEachOther(t *testing.T) {
 		}
 		na.res.close()
 		nb.res.close()
-		if !publicKeyOf(2).Equal(a.Memory.Known()) || !publicKeyOf(1).Equal(b.Memory.Known()) {
-			t.Fatalf("they remember %x and %x", a.Memory.Known(), b.Memory.Known())
+		if !publicKeyOf(2).Equal(a.KeyStore.Known()) || !publicKeyOf(1).Equal(b.KeyStore.Known()) {
+			t.Fatalf("they remember %x and %x", a.KeyStore.Known(), b.KeyStore.Known())
 		}
 	}
 }
@@ -53,7 +53,7 @@ func TestNodesRememberEachOther(t *testing.T) {
 func TestKeyThatComesLateIsShown(t *testing.T) {
 	a, b := encrypting(t)
 	var wasRefused atomic.Bool
-	a.Memory, b.Trouble = &memory{publicKeyOf(2)}, func(err error) {
+	a.KeyStore, b.Trouble = &memory{publicKeyOf(2)}, func(err error) {
 		if errors.Is(err, ErrUnknownToPeer) {
 			wasRefused.Store(true)
 		}
@@ -80,17 +80,17 @@ func TestWhoIsTurnedAway(t *testing.T) {
 	}{
 		{"another key", errOtherKey, func(a, b *Params) { b.Key = keyOf(3) }},
 		{"another key with the secret", errOtherKey, func(a, b *Params) { a.Secret, b.Secret, b.Key = "s", "s", keyOf(3) }},
-		{"our file is damaged", errLostKey, func(a, b *Params) { a.Memory = &memory{LostKey} }},
+		{"our file is damaged", errLostKey, func(a, b *Params) { a.KeyStore = &memory{LostKey} }},
 		{"no key", errNoKey, func(a, b *Params) { b.Key = nil }},
 		{"clear text", errClearAgain, func(a, b *Params) { b.Encryption = nil }},
-		{"we have another key", ErrUnknownToPeer, func(a, b *Params) { a.Memory, b.Memory = &memory{}, &memory{publicKeyOf(3)} }},
-		{"clear text without the secret", errSecretUnproved, func(a, b *Params) { a.Memory, a.Secret, b.Encryption = &memory{}, "s", nil }},
+		{"we have another key", ErrUnknownToPeer, func(a, b *Params) { a.KeyStore, b.KeyStore = &memory{}, &memory{publicKeyOf(3)} }},
+		{"clear text without the secret", errSecretUnproved, func(a, b *Params) { a.KeyStore, a.Secret, b.Encryption = &memory{}, "s", nil }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := encrypting(t)
-			a.Key, b.Key, a.Memory = keyOf(1), keyOf(2), &memory{publicKeyOf(2)}
+			a.Key, b.Key, a.KeyStore = keyOf(1), keyOf(2), &memory{publicKeyOf(2)}
 			c.change(&a, &b)
-			known, all := a.Memory.Known(), testContext(t)
+			known, all := a.KeyStore.Known(), testContext(t)
 			ctx, giveUp := context.WithCancel(all)
 			defer giveUp()
 			a.Trouble = func(err error) {
@@ -109,16 +109,16 @@ func TestWhoIsTurnedAway(t *testing.T) {
 			res, err := new(Connector).Dial(ctx, a)
 			giveUp()
 			peer.Wait()
-			if !errors.Is(err, context.Canceled) || all.Err() != nil || !known.Equal(a.Memory.Known()) {
-				t.Errorf("%+v, %v, and the node remembers %x", res, err, a.Memory.Known())
+			if !errors.Is(err, context.Canceled) || all.Err() != nil || !known.Equal(a.KeyStore.Known()) {
+				t.Errorf("%+v, %v, and the node remembers %x", res, err, a.KeyStore.Known())
 			}
 		})
 	}
 }
 
-func TestSecretIsExcused(t *testing.T) {
+func TestSecretIsWaived(t *testing.T) {
 	a, b := encrypting(t)
-	a.Secret, a.ExcusesSecret, b.Encryption = "s", true, nil
+	a.Secret, a.WaivesSecret, b.Encryption = "s", true, nil
 	na, nb := pair(testContext(t), a, b, 0)
 	if na.err != nil || nb.err != nil {
 		t.Fatal(na.err, nb.err)
@@ -147,7 +147,7 @@ func TestProofBelongsToOneConnection(t *testing.T) {
 		{"the signature of another connection", errNoKey, func(peer *attempt) { peer.dataEnds = ends(5, 6) }},
 		{"the signature of our end", errNoKey, func(peer *attempt) { peer.dataEnds = ends(1, 2) }},
 	} {
-		a := &attempt{p: &Params{TLS: &ktls.Options{}, Resource: "r0", Memory: &memory{publicKeyOf(2)}},
+		a := &attempt{p: &Params{TLS: &ktls.Options{}, Resource: "r0", KeyStore: &memory{publicKeyOf(2)}},
 			path: path("127.0.0.1:7789", "127.0.0.2:7789"), dataEnds: ends(1, 2), controlEnds: ends(3, 4)}
 		peer := &attempt{p: &Params{TLS: &ktls.Options{}, Resource: "r0"}, key: keyOf(2)(),
 			path: path("127.0.0.2:7789", "127.0.0.1:7789"), dataEnds: ends(2, 1), controlEnds: ends(4, 3)}

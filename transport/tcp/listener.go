@@ -34,7 +34,7 @@ type listener struct {
 	netns   route.Namespace
 	ln      *net.TCPListener
 	waiters []*waiter     // in the order they came
-	resting chan struct{} // closed when somebody waits again; nil: it listens
+	paused  chan struct{} // closed when somebody waits again; nil: it listens
 	log     zerolog.Logger
 	noted   time.Time // when a stranger was last logged
 
@@ -46,13 +46,13 @@ type listener struct {
 func (ls *listeners) listener(path route.Path, p *Params) (*listener, error) {
 	at := path.Local
 	if l := ls.open[at]; l != nil && l.netns != path.Namespace {
-		if l.resting == nil {
+		if l.paused == nil {
 			return nil, fmt.Errorf("listen at %v: another connection waits at that address in another network namespace", at)
 		}
 		l.close()
 	}
 	if l := ls.open[at]; l != nil {
-		if l.resting != nil {
+		if l.paused != nil {
 			return l, l.wake(p)
 		}
 		return l, nil

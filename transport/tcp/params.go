@@ -31,11 +31,11 @@ type Params struct {
 	Secret    string // shared-secret
 	AnySecret bool   // the peer may have another Secret; it does not go with CramAlg
 	// WaivesSecret admits a peer that cannot be asked for Secret, because it does not encrypt and there is no CramAlg.
-	ExcusesSecret bool
+	WaivesSecret bool
 
 	// These three say who the nodes are (identity.go).
 	Key      func() ed25519.PrivateKey // of this node, asked for each handshake; it must not wait; nil, or a nil key: it shows none
-	Memory   Memory                    // nil: any machine is taken for the peer
+	KeyStore KeyStore                  // nil: any machine is taken for the peer
 	Resource string                    // its name on this node
 
 	TLS        *ktls.Options  // with certificates; nil: none

@@ -31,7 +31,7 @@ func (c *Connector) KeepFor(owner any, addrs []netip.AddrPort) {
 			continue
 		}
 		delete(ls.kept, at)
-		if l := ls.open[at]; l != nil && l.resting != nil {
+		if l := ls.open[at]; l != nil && l.paused != nil {
 			l.close()
 		}
 	}
@@ -43,13 +43,13 @@ func (c *Connector) KeepFor(owner any, addrs []netip.AddrPort) {
 }
 
 // pause stops listening, and keeps the port bound. The listeners' lock is held.
-func (l *listener) rest() error {
+func (l *listener) pause() error {
 	err := l.control(func(fd int) error {
 		// Without SO_REUSEADDR on both no other program can listen at the port.
 		return errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0), unix.Shutdown(fd, unix.SHUT_RD))
 	})
 	if err == nil {
-		l.resting = make(chan struct{})
+		l.paused = make(chan struct{})
 	}
 	return err
 }
@@ -68,15 +68,15 @@ func (l *listener) wake(p *Params) error {
 	if err != nil {
 		return fmt.Errorf("listen again at %v: %w", l.addr, err)
 	}
-	close(l.resting)
-	l.resting = nil
+	close(l.paused)
+	l.paused = nil
 	return nil
 }
 
 // awaitWake waits while the listener is paused.
 func (l *listener) awaitWake() {
 	l.all.mu.Lock()
-	woken := l.resting
+	woken := l.paused
 	l.all.mu.Unlock()
 	if woken != nil {
 		<-woken
@@ -87,9 +87,9 @@ func (l *listener) awaitWake() {
 func (l *listener) close() {
 	delete(l.all.open, l.addr)
 	_ = l.ln.Close() // nothing was written to it
-	if l.resting != nil {
-		close(l.resting)
-		l.resting = nil
+	if l.paused != nil {
+		close(l.paused)
+		l.paused = nil
 	}
 }
 

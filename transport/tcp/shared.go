@@ -36,9 +36,9 @@ const mostUnsorted = 2 * wire.MaxNodes
 
 // dispatchByName waits for the first packet of c, which stays unread, and hands c to the waiter for the node that it
 // names.
-func (l *listener) dispatchByName(c *net.TCPConn, patience time.Duration) {
+func (l *listener) dispatchByName(c *net.TCPConn, timeout time.Duration) {
 	var first [wire.FirstHeaderLen]byte
-	n := peek(context.Background(), c, first[:], patience)
+	n := peek(context.Background(), c, first[:], timeout)
 	h, err := wire.DecodeHeader(first[:n], wire.Level{}, wire.Data)
 	l.all.mu.Lock()
 	defer l.all.mu.Unlock()

@@ -39,9 +39,9 @@ func (a *attempt) secure(ctx context.Context) error {
 	if err := context.Cause(ctx); err != nil {
 		return fail(ErrTLSHandshake, "TLS handshake with %s: %w", o.Peer, err)
 	}
-	if o.Met != nil {
+	if o.OnHandshake != nil {
 		byRole := map[bool][]*x509.Certificate{accepted[0]: shown[0], accepted[1]: shown[1]}
-		o.Met(credentials.Met(byRole[false], byRole[true]))
+		o.OnHandshake(credentials.InfoOf(byRole[false], byRole[true]))
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func (w *waiter) leave() {
 	ls.waiters = slices.DeleteFunc(ls.waiters, self)
 	for _, l := range w.at {
 		l.waiters = slices.DeleteFunc(l.waiters, self)
-		if len(l.waiters) == 0 && (ls.kept[l.addr] == 0 || l.rest() != nil) {
+		if len(l.waiters) == 0 && (ls.kept[l.addr] == 0 || l.pause() != nil) {
 			l.close()
 		}
 	}

@@ -92,7 +92,7 @@ const (
 	// PHello follows the feature packet, and has a Hello in Packet.Bytes. Only the handshake sees it.
 	PHello Code = 0x7500
 	// PPeerReport has the status report of a node of a cluster, in Packet.Bytes.
-	PStanding Code = 0x7501
+	PPeerReport Code = 0x7501
 	// PAbsence says that the sender's engine ends as planned, and that another one is about to connect.
 	PAbsence Code = 0x7502
 	// PNewSocket says that the stream goes on in a new socket. Only transports see it.
@@ -100,7 +100,7 @@ const (
 	// PVote has a node's part in the record of a volume, in Packet.Bytes.
 	PVote Code = 0x7504
 	// PALSeq has the sequence numbers of both nodes' activity logs, in Packet.Bytes.
-	PTally Code = 0x7505
+	PALSeq Code = 0x7505
 	// PRSSplit cancels a P_RS_THIN_REQ whose range is to be asked for in parts. Packet.BlockID has a bit for each
 	// piece of the range, which is set if the piece has data.
 	PRSSplit Code = 0x7510
@@ -110,14 +110,14 @@ const (
 	// PRSKept answers a resync request without data, because both nodes keep their versions of the block.
 	PRSKept Code = 0x7512
 	// PCompare has the receiver read a range after all earlier writes to it, for a comparison of the replicas.
-	PLook Code = 0x7513
+	PCompare Code = 0x7513
 	// PCompareReply has the digest of that range, or says why there is none.
-	PLookReply Code = 0x7514
+	PCompareReply Code = 0x7514
 	// PNote has a message from one daemon to another in Packet.Bytes, which the core does not see.
 	PNote Code = 0x7515
 	// PRSCrashDirty comes before the answer to a resync request. Packet.BlockID has a bit for each piece of the range,
 	// which is set if only a crash has marked the piece.
-	PRSGuessed Code = 0x7516
+	PRSCrashDirty Code = 0x7516
 	// PWriteIntent says that a write to the range waits for the sender's activity log.
 	PWriteIntent Code = 0x7520
 

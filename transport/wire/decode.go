@@ -56,7 +56,7 @@ func (p *Packet) decodeBody(b []byte, l Level, y Layout) error {
 		p.Dagtag = be.Uint64(b[24:])
 		p.Digest = tail(b[32:])
 		return p.checkRequest()
-	case layoutLook:
+	case layoutCompare:
 		p.Flags = p.decodeBlock(b)
 		p.Digest = tail(b[24:])
 	case layoutBlockDesc:
@@ -69,7 +69,7 @@ func (p *Packet) decodeBody(b []byte, l Level, y Layout) error {
 		p.Barrier, p.SetSize = be.Uint32(b), be.Uint32(b[4:])
 	case layoutStable:
 		p.BlockID, p.Youngest, p.SetSize = be.Uint64(b), be.Uint64(b[8:]), be.Uint32(b[16:])
-	case layoutChallenge, layoutResponse, layoutStanding, layoutVote, layoutTally, layoutNote, layoutHello:
+	case layoutChallenge, layoutResponse, layoutPeerReport, layoutVote, layoutALSeq, layoutNote, layoutHello:
 		p.Bytes = b
 	case layoutBitmap, layoutRLE:
 		p.Bytes = tail(b)

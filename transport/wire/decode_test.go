@@ -13,7 +13,7 @@ func TestDecodeRefuses(t *testing.T) {
 	for _, v := range []struct {
 		name string
 		p    Packet
-		mend func(body []byte)
+		fix  func(body []byte)
 	}{
 		{"data of half a sector", Packet{Code: PData, DataLen: 4096 + 256}, nil},
 		{"trim of half a sector", Packet{Code: PTrim, Size: 256}, nil},
@@ -41,8 +41,8 @@ func TestDecodeRefuses(t *testing.T) {
 			l = level118
 		}
 		b := v.p.Append(nil, l)
-		if v.mend != nil {
-			v.mend(b[header100Len:])
+		if v.fix != nil {
+			v.fix(b[header100Len:])
 		}
 		h, err := DecodeHeader(b, l, Data)
 		if err != nil {

@@ -56,7 +56,7 @@ func (p *Packet) appendBody(b []byte, l Level, y Layout) []byte {
 		return be.AppendUint64(p.appendBlock(b, p.NodeID), p.Dagtag)
 	case layoutRSReqSum:
 		return append(be.AppendUint64(p.appendBlock(b, p.NodeID), p.Dagtag), p.Digest...)
-	case layoutLook:
+	case layoutCompare:
 		return append(p.appendBlock(b, p.Flags), p.Digest...)
 	case layoutBlockDesc:
 		return appendPad4(be.AppendUint32(be.AppendUint64(b, uint64(p.Sector)), p.Size))
@@ -68,7 +68,7 @@ func (p *Packet) appendBody(b []byte, l Level, y Layout) []byte {
 		return be.AppendUint32(be.AppendUint32(b, p.Barrier), p.SetSize)
 	case layoutStable:
 		return p.appendStable(b)
-	case layoutChallenge, layoutResponse, layoutStanding, layoutVote, layoutTally, layoutNote, layoutHello, layoutBitmap, layoutRLE:
+	case layoutChallenge, layoutResponse, layoutPeerReport, layoutVote, layoutALSeq, layoutNote, layoutHello, layoutBitmap, layoutRLE:
 		return append(b, p.Bytes...)
 	}
 	return p.appendSmall(b, l, y)

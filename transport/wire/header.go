@@ -118,7 +118,7 @@ func (l Level) bounds(y Layout) (low, high uint32) {
 		return low, low + MaxBioSize
 	case layoutBlockReqSum, layoutRSReqSum:
 		return size + 1, size + MaxDigest
-	case layoutLook:
+	case layoutCompare:
 		return size, size + MaxDigest
 	case layoutNote:
 		return 1, MaxNote

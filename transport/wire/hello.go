@@ -36,7 +36,7 @@ type Options uint32
 const (
 	// UnverifiedCaller says that the receiver has called from an address that the sender does not know. The receiver is
 	// the server of the TLS handshakes that follow, so that it has to prove the secret first.
-	DoubtsCaller Options = 1 << 14
+	UnverifiedCaller Options = 1 << 14
 
 	// BareSecret says that the sender has a shared-secret and no cram-hmac-alg. If both say so, they authenticate as with
 	// sha256, where DRBD would leave the secret unchecked.

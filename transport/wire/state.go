@@ -23,7 +23,7 @@ const (
 
 	// StateCacheUnverified is urbd's own, sent only to urbd. It says that the sender's data may have lost writes with a
 	// volatile cache since a Primary last wrote to them.
-	StateCacheInDoubt StateWord = 1 << 30
+	StateCacheUnverified StateWord = 1 << 30
 
 	// StateLeftBehind is urbd's own, sent only to urbd. It tells the Primary of a pair, which has no disk,
 	// that its lost disk can no longer pass for equal to the sender's. Either the sender has stored a generation

@@ -77,10 +77,10 @@ const (
 	layoutFlush                     // p_flush_requests
 	layoutFlushNode                 // p_flush_forward, p_flush_requests_ack
 	layoutEnable                    // p_enable_replication
-	layoutStanding                  // bytes that the core reads
+	layoutPeerReport                // bytes that the core reads
 	layoutVote                      // the same
-	layoutTally                     // the same
-	layoutLook                      // p_block_req with flags in its pad, perhaps a digest
+	layoutALSeq                     // the same
+	layoutCompare                   // p_block_req with flags in its pad, perhaps a digest
 	layoutNote                      // bytes that the daemon reads
 	layoutHello                     // Hello, and whatever a later release appends
 )
@@ -131,10 +131,10 @@ var layouts = [...]struct {
 	layoutFlush:       {"p_flush_requests", 8},
 	layoutFlushNode:   {"p_flush_requests_ack", 12},
 	layoutEnable:      {"p_enable_replication", 4},
-	layoutStanding:    {"peer_report", 96},
+	layoutPeerReport:  {"peer_report", 96},
 	layoutVote:        {"vote", 312},
-	layoutTally:       {"al_seq", 52},
-	layoutLook:        {"compare", 24},
+	layoutALSeq:       {"al_seq", 52},
+	layoutCompare:     {"compare", 24},
 	layoutNote:        {"note", 0},
 	layoutHello:       {"hello", helloLen},
 }
@@ -259,20 +259,20 @@ var (
 
 // These are not DRBD's, and not in its catalogue.
 var (
-	hello     = Row{"P_HELLO", Data, ScopeConnection, layoutHello, 0, 0, 0, false}
-	standing  = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, 0, false}
-	vote      = Row{"P_VOTE", Data | Control, ScopeVolume, layoutVote, 118, 0, 0, false}
-	tally     = Row{"P_TALLY", Data, ScopeVolume, layoutTally, 118, 0, 0, false}
-	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, 0, true}
-	rsSplit   = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
-	found     = Row{"P_FOUND", Data, ScopeVolume, layoutFound, 0, 0, 0, true}
-	rsGuessed = Row{"P_RS_GUESSED", Data, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
-	rsKept    = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, 0, true}
-	look      = Row{"P_LOOK", Data, ScopeVolume, layoutLook, 0, 0, 0, true}
-	lookReply = Row{"P_LOOK_REPLY", Data, ScopeVolume, layoutLook, 0, 0, 0, true}
-	note      = Row{"P_NOTE", Data, ScopeConnection, layoutNote, 0, 0, 0, true}
-	intent    = Row{"P_WRITE_INTENT", Data, ScopeVolume, layoutBlockDesc, 118, 0, 0, true}
-	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, 0, true}
+	hello        = Row{"P_HELLO", Data, ScopeConnection, layoutHello, 0, 0, 0, false}
+	peerReport   = Row{"P_STANDING", Data, ScopeVolume, layoutPeerReport, 118, 0, 0, false}
+	vote         = Row{"P_VOTE", Data | Control, ScopeVolume, layoutVote, 118, 0, 0, false}
+	alSeq        = Row{"P_TALLY", Data, ScopeVolume, layoutALSeq, 118, 0, 0, false}
+	absence      = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, 0, true}
+	rsSplit      = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
+	found        = Row{"P_FOUND", Data, ScopeVolume, layoutFound, 0, 0, 0, true}
+	rsCrashDirty = Row{"P_RS_GUESSED", Data, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
+	rsKept       = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, 0, true}
+	compare      = Row{"P_LOOK", Data, ScopeVolume, layoutCompare, 0, 0, 0, true}
+	compareReply = Row{"P_LOOK_REPLY", Data, ScopeVolume, layoutCompare, 0, 0, 0, true}
+	note         = Row{"P_NOTE", Data, ScopeConnection, layoutNote, 0, 0, 0, true}
+	intent       = Row{"P_WRITE_INTENT", Data, ScopeVolume, layoutBlockDesc, 118, 0, 0, true}
+	newSocket    = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, 0, true}
 )
 
 // rowOf returns nil for a number that nobody assigned.
@@ -286,12 +286,12 @@ func rowOf(c Code) *Row {
 	switch c {
 	case PHello:
 		return &hello
-	case PStanding:
-		return &standing
+	case PPeerReport:
+		return &peerReport
 	case PVote:
 		return &vote
-	case PTally:
-		return &tally
+	case PALSeq:
+		return &alSeq
 	case PAbsence:
 		return &absence
 	case PRSSplit:
@@ -300,12 +300,12 @@ func rowOf(c Code) *Row {
 		return &found
 	case PRSKept:
 		return &rsKept
-	case PRSGuessed:
-		return &rsGuessed
-	case PLook:
-		return &look
-	case PLookReply:
-		return &lookReply
+	case PRSCrashDirty:
+		return &rsCrashDirty
+	case PCompare:
+		return &compare
+	case PCompareReply:
+		return &compareReply
 	case PNote:
 		return &note
 	case PWriteIntent:

@@ -20,9 +20,9 @@ var errHungUp = errors.New("nbd: the client hung up with requests under way")
 // received and not yet parsed. The data of a write go into the buffer of a tag, straight from the socket unless they
 // are in buf already.
 type client struct {
-	q     *Queue
-	place uint32
-	fd    int
+	q    *Queue
+	slot uint32
+	fd   int
 	agreed
 	who  *Client
 	gone func(error) // called with err when it is closed
@@ -79,7 +79,7 @@ func (c *client) receive() {
 	if c.write.tag != none {
 		b, flags = c.q.Buffer(c.write.tag)[c.write.got:], flags|unix.MSG_WAITALL
 	}
-	s := c.q.ring.SQE().Recv(c.fd, b, flags).SetToken(uring.MakeToken(c.q.kind, opRecv, 0, c.place))
+	s := c.q.ring.SQE().Recv(c.fd, b, flags).SetToken(uring.MakeToken(c.q.kind, opRecv, 0, c.slot))
 	if c.empty {
 		s.PollFirst()
 	}
@@ -113,7 +113,7 @@ func (c *client) received(res int32, flags uint32) {
 // parse starts the requests that are there, and receives more unless it has to wait
 // for a tag.
 func (c *client) parse() {
-	for !c.ended && !c.q.resting {
+	for !c.ended && !c.q.quiescing {
 		if c.write.tag != none || c.write.rest > 0 {
 			more, ok := c.data()
 			if !ok {
@@ -142,7 +142,7 @@ func (c *client) parse() {
 		c.from += requestSize
 		c.request(&h)
 	}
-	if c.ended || c.q.resting {
+	if c.ended || c.q.quiescing {
 		return
 	}
 	c.to = copy(c.buf, c.buf[c.from:c.to]) // less than a request
@@ -256,10 +256,10 @@ func (c *client) settle() {
 	}
 	c.dropPayload()
 	c.drop()
-	if c.held > 0 || c.q.clients[c.place] != c {
+	if c.held > 0 || c.q.clients[c.slot] != c {
 		return
 	}
-	c.q.clients[c.place] = nil
+	c.q.clients[c.slot] = nil
 	c.close()
 	c.q.settle()
 }

@@ -46,7 +46,7 @@ func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Cl
 	}
 	s.forget(who)
 	switch {
-	case s.rests:
+	case s.isQuiesced:
 		err = os.ErrDeadlineExceeded
 	case errors.Is(context.Cause(ctx), errClosed):
 		err = errClosed

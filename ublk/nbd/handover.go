@@ -14,20 +14,20 @@ import (
 // HandoverState is what another process needs to go on with a server. It is passed together with descriptors: the
 // listening socket, and one for each client. It travels as gob, also between releases, so the names of its fields, and
 // of the fields of the types within it, must not change.
-type Legacy struct {
+type HandoverState struct {
 	Config  Config
 	Export  Export
 	Clients []*Waiting
 }
 
 // answerTimeout is how long a client may take to read an answer of the handshake while the server is being quiesced.
-const answerPatience = 500 * time.Millisecond
+const answerTimeout = 500 * time.Millisecond
 
 // Quiesce makes all clients wait for the next queue, also those that connect now or are in their handshake. It returns
 // when their requests so far are answered, or when ctx ends.
-func (s *Server) Rest(ctx context.Context) {
+func (s *Server) Quiesce(ctx context.Context) {
 	s.mu.Lock()
-	s.open, s.rests = false, true
+	s.open, s.isQuiesced = false, true
 	if s.listener != nil {
 		_ = s.listener.SetDeadline(past) // ends accept
 	}
@@ -35,8 +35,8 @@ func (s *Server) Rest(ctx context.Context) {
 		s.limit(c)
 	}
 	s.mu.Unlock()
-	s.hands.Wait()
-	s.halt(ctx, (*Queue).rest)
+	s.handshakes.Wait()
+	s.halt(ctx, (*Queue).quiesce)
 }
 
 // Freeze leaves what is still under way after Quiesce to the next queue. Nothing is answered any more. The sink may go
@@ -59,7 +59,7 @@ func (s *Server) halt(ctx context.Context, how func(*Queue, chan struct{})) {
 
 // HandOver returns what another process needs to go on with the server, whose queue must be closed. The server is of no
 // use afterwards. The caller has to close the files.
-func (s *Server) HandOver() (*Legacy, []*os.File, error) {
+func (s *Server) HandOver() (*HandoverState, []*os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.listener == nil {
@@ -73,7 +73,7 @@ func (s *Server) HandOver() (*Legacy, []*os.File, error) {
 	for _, w := range s.waiting {
 		files = append(files, os.NewFile(uintptr(w.fd), "client"))
 	}
-	x := &Legacy{s.cfg, s.e, s.waiting}
+	x := &HandoverState{s.cfg, s.e, s.waiting}
 	_ = s.listener.Close()
 	s.listener, s.waiting = nil, nil
 	return x, files, nil
@@ -81,7 +81,7 @@ func (s *Server) HandOver() (*Legacy, []*os.File, error) {
 
 // Inherit makes a server from what another process has handed over, and closes the files. The clients wait until the
 // server has a queue and Resume is called.
-func Inherit(x *Legacy, files []*os.File, gate Gate) (*Server, error) {
+func Inherit(x *HandoverState, files []*os.File, gate Gate) (*Server, error) {
 	defer func() {
 		for _, f := range files {
 			_ = f.Close()
@@ -94,8 +94,8 @@ func Inherit(x *Legacy, files []*os.File, gate Gate) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("nbd: inherited socket: %w", err)
 	}
-	s, door := New(x.Config, x.Export, gate), l.(*net.UnixListener)
-	s.listener = door
+	s, listener := New(x.Config, x.Export, gate), l.(*net.UnixListener)
+	s.listener = listener
 	for i, w := range x.Clients {
 		if w.fd, err = unix.FcntlInt(files[1+i].Fd(), unix.F_DUPFD_CLOEXEC, 3); err != nil {
 			return nil, errors.Join(fmt.Errorf("nbd: inherited client: %w", err), l.Close())
@@ -105,6 +105,6 @@ func Inherit(x *Legacy, files []*os.File, gate Gate) (*Server, error) {
 		}
 		s.waiting = append(s.waiting, w)
 	}
-	s.hands.Go(func() { s.accept(door) })
+	s.handshakes.Go(func() { s.accept(listener) })
 	return s, nil
 }

@@ -14,7 +14,7 @@ func (r *rig) next(gap func()) *rig {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), 50*time.Millisecond)
 	defer cancel()
-	r.Rest(ctx)
+	r.Quiesce(ctx)
 	r.Freeze(r.t.Context())
 	r.look(func() { r.done, r.deaf = true, true })
 	check(r.t, <-r.drained)
@@ -23,7 +23,7 @@ func (r *rig) next(gap func()) *rig {
 	gap()
 	var b bytes.Buffer
 	check(r.t, gob.NewEncoder(&b).Encode(x))
-	x = new(Legacy)
+	x = new(HandoverState)
 	check(r.t, gob.NewDecoder(&b).Decode(x))
 	n := &rig{t: r.t, disk: r.disk, late: r.late, rand: r.rand, drained: make(chan error, 2)}
 	n.Server, err = Inherit(x, files, nil)

@@ -66,7 +66,7 @@ func ServeImages(ctx context.Context, l net.Listener, all []Image) error {
 	defer cancel()
 	defer l.Close()
 	context.AfterFunc(ctx, func() { l.Close() })
-	places := make(chan struct{}, imageClients)
+	slots := make(chan struct{}, imageClients)
 	for {
 		conn, err := l.Accept()
 		if err != nil && ctx.Err() != nil {
@@ -75,7 +75,7 @@ func ServeImages(ctx context.Context, l net.Listener, all []Image) error {
 			return err
 		}
 		select {
-		case places <- struct{}{}:
+		case slots <- struct{}{}:
 		default:
 			conn.Close()
 			continue
@@ -84,7 +84,7 @@ func ServeImages(ctx context.Context, l net.Listener, all []Image) error {
 			stop := context.AfterFunc(ctx, func() { conn.Close() })
 			serveImageClient(conn, all)
 			stop()
-			<-places
+			<-slots
 			conn.Close()
 		})
 	}

@@ -83,15 +83,15 @@ type Queue struct {
 
 	moved map[uint16][]byte // buffers of tags by Renew; nil: none
 
-	clients []*client // by slot; nil if the slot is free
-	waiting []*client // for a free tag
-	rousing bool
+	clients  []*client // by slot; nil if the slot is free
+	waiting  []*client // for a free tag
+	isWaking bool
 
-	owned   int             // tags that the sink has
-	resting bool            // no more requests are read
-	frozen  bool            // nor replies sent: what is left is the next queue's
-	rested  chan<- struct{} // closed when the queue is quiesced or frozen; nil if nobody waits for that
-	keep    func(*Waiting)  // takes clients of a frozen queue
+	owned     int             // tags that the sink has
+	quiescing bool            // no more requests are read
+	frozen    bool            // nor replies sent: what is left is the next queue's
+	quiesced  chan<- struct{} // closed when the queue is quiesced or frozen; nil if nobody waits for that
+	keep      func(*Waiting)  // takes clients of a frozen queue
 
 	mail    mailbox
 	calling bool // the mailbox's read is in flight
@@ -207,16 +207,16 @@ func (q *Queue) Complete(i uint16, errno int32) {
 		c.answer(head)
 		c.settle()
 	}
-	q.rouse()
-	q.tellRest()
+	q.wakeClients()
+	q.notifyQuiesced()
 }
 
 // wakeClients lets the clients go on that have waited for a tag.
-func (q *Queue) rouse() {
-	if q.rousing {
+func (q *Queue) wakeClients() {
+	if q.isWaking {
 		return
 	}
-	q.rousing = true
+	q.isWaking = true
 	for len(q.waiting) > 0 && len(q.free) > 0 {
 		c := q.waiting[0]
 		if c.needs > len(q.free) {
@@ -227,7 +227,7 @@ func (q *Queue) rouse() {
 		c.parse()
 		c.settle()
 	}
-	q.rousing = false
+	q.isWaking = false
 }
 
 // Idle returns the number of unsubmitted operations that complete during their submission, and whose completions nobody
@@ -293,8 +293,8 @@ func (x *completions) Complete(t uring.Token, res int32, flags uint32) {
 		c.received(res, flags)
 	}
 	c.settle()
-	q.rouse()
-	q.tellRest()
+	q.wakeClients()
+	q.notifyQuiesced()
 }
 
 // listen puts a read on the mailbox.
@@ -311,7 +311,7 @@ func (q *Queue) read() {
 	if !q.ending {
 		q.listen()
 	}
-	q.rouse()
+	q.wakeClients()
 	q.settle()
 }
 
@@ -323,7 +323,7 @@ func (q *Queue) join(all []*client) {
 			c.close()
 			continue
 		}
-		c.q, c.place = q, uint32(i)
+		c.q, c.slot = q, uint32(i)
 		q.clients[i] = c
 		if !c.resume(c.left) {
 			c.end(errors.New("nbd: there is no room for what a client had under way"))

@@ -47,27 +47,27 @@ type leftPayload struct {
 }
 
 // quiesce makes the queue read no more requests. done is closed when those that it has are answered.
-func (q *Queue) rest(done chan struct{}) { q.halt(done, false) }
+func (q *Queue) quiesce(done chan struct{}) { q.halt(done, false) }
 
 // freeze stops all work of the queue. done is closed when it has stopped.
 func (q *Queue) freeze(done chan struct{}) { q.halt(done, true) }
 
 func (q *Queue) halt(done chan struct{}, frozen bool) {
-	q.resting, q.frozen, q.rested = true, frozen, done
+	q.quiescing, q.frozen, q.quiesced = true, frozen, done
 	for _, c := range q.clients {
 		if c != nil && c.flying {
-			q.ring.SQE().Cancel(uring.MakeToken(q.kind, opRecv, 0, c.place))
+			q.ring.SQE().Cancel(uring.MakeToken(q.kind, opRecv, 0, c.slot))
 		}
 		if c != nil && c.out.flying && frozen {
-			q.ring.SQE().Cancel(uring.MakeToken(q.kind, opSend, 0, c.place))
+			q.ring.SQE().Cancel(uring.MakeToken(q.kind, opSend, 0, c.slot))
 		}
 	}
-	q.tellRest()
+	q.notifyQuiesced()
 }
 
 // notifyQuiesced closes the waiter's channel if the queue has become idle.
-func (q *Queue) tellRest() {
-	if q.rested == nil || q.owned > 0 && !q.frozen {
+func (q *Queue) notifyQuiesced() {
+	if q.quiesced == nil || q.owned > 0 && !q.frozen {
 		return
 	}
 	for _, c := range q.clients {
@@ -75,8 +75,8 @@ func (q *Queue) tellRest() {
 			return
 		}
 	}
-	close(q.rested)
-	q.rested = nil
+	close(q.quiesced)
+	q.quiesced = nil
 }
 
 // leave returns the state of a client of a frozen queue that is being closed. It frees everything except the socket.

@@ -104,7 +104,7 @@ func (r *replies) clear() {
 
 func (c *client) submit() {
 	r := &c.out
-	c.q.ring.SQE().SendMsg(c.fd, r.msg.Hdr, unix.MSG_NOSIGNAL|unix.MSG_WAITALL).SetToken(uring.MakeToken(c.q.kind, opSend, 0, c.place))
+	c.q.ring.SQE().SendMsg(c.fd, r.msg.Hdr, unix.MSG_NOSIGNAL|unix.MSG_WAITALL).SetToken(uring.MakeToken(c.q.kind, opSend, 0, c.slot))
 	r.flying = true
 	r.ticket = c.q.ring.Stats().SQEs + uint64(c.q.ring.Pending())
 }

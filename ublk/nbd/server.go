@@ -40,22 +40,22 @@ type Server struct {
 	cfg  Config
 	gate Gate // nil: everybody may
 
-	mu       sync.Mutex
-	e        Export
-	listener *net.UnixListener
-	queue    *Queue
-	clients  []*Client           // the admitted clients, until their last request is done
-	changed  chan struct{}       // closed when clients changes
-	notify   func()              // called then, with mu held; nil: nobody wants to know
-	lost     func(Client, error) // see NotifyLoss
-	open     bool                // the queue takes clients
-	waiting  []*Waiting          // the clients that wait for a queue
-	claimed  bool
-	written  bool                                // a client came for writing since there were none
-	hands    sync.WaitGroup                      // goroutines of accept and handshakes
-	conns    map[net.Conn]context.CancelFunc     // the connections in their handshake; the function ends the wait at the gate
-	atGate   map[*Client]context.CancelCauseFunc // These clients wait for the gate's answer. The function ends that wait.
-	rests    bool                                // handshakes are left to the next server
+	mu         sync.Mutex
+	e          Export
+	listener   *net.UnixListener
+	queue      *Queue
+	clients    []*Client           // the admitted clients, until their last request is done
+	changed    chan struct{}       // closed when clients changes
+	notify     func()              // called then, with mu held; nil: nobody wants to know
+	lost       func(Client, error) // see NotifyLoss
+	open       bool                // the queue takes clients
+	waiting    []*Waiting          // the clients that wait for a queue
+	claimed    bool
+	written    bool                                // a client came for writing since there were none
+	handshakes sync.WaitGroup                      // goroutines of accept and handshakes
+	conns      map[net.Conn]context.CancelFunc     // the connections in their handshake; the function ends the wait at the gate
+	atGate     map[*Client]context.CancelCauseFunc // These clients wait for the gate's answer. The function ends that wait.
+	isQuiesced bool                                // handshakes are left to the next server
 }
 
 // New makes a server that nobody can connect to yet.
@@ -107,11 +107,11 @@ func (s *Server) Served() bool {
 func (s *Server) Resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open, s.rests = true, false
+	s.open, s.isQuiesced = true, false
 	var agreed []*Waiting
 	for _, w := range s.waiting {
 		if w.Shaking != agreedOn {
-			s.hands.Go(func() { s.shakeOn(w) })
+			s.handshakes.Go(func() { s.resumeHandshake(w) })
 		} else {
 			agreed = append(agreed, w)
 		}
@@ -175,38 +175,38 @@ func (s *Server) Listen() error {
 	s.mu.Lock()
 	s.listener = l
 	s.mu.Unlock()
-	s.hands.Go(func() { s.accept(l) })
+	s.handshakes.Go(func() { s.accept(l) })
 	return nil
 }
 
 // maxHandshakes is how many clients may be in their handshake at once. Others wait in the socket's backlog.
-const maxHands = 16
+const maxHandshakes = 16
 
 // handshakeTimeout is how long a client may take for its handshake. Without it, idle connections could keep others out.
-const handPatience = 10 * time.Second
+const handshakeTimeout = 10 * time.Second
 
 func (s *Server) accept(l *net.UnixListener) {
-	places := make(chan struct{}, maxHands)
+	slots := make(chan struct{}, maxHandshakes)
 	for {
-		places <- struct{}{}
+		slots <- struct{}{}
 		c, err := l.AcceptUnix()
 		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) { // by Stop, by Rest
 			return
 		}
 		if err != nil { // no descriptor is free: one may be in a moment
 			time.Sleep(10 * time.Millisecond)
-			<-places
+			<-slots
 			continue
 		}
-		s.hands.Go(func() {
+		s.handshakes.Go(func() {
 			s.welcome(c, &handshake{stage: greets})
-			<-places
+			<-slots
 		})
 	}
 }
 
 // resumeHandshake goes on with a handshake that another server began.
-func (s *Server) shakeOn(w *Waiting) {
+func (s *Server) resumeHandshake(w *Waiting) {
 	f := os.NewFile(uintptr(w.fd), "client")
 	c, err := net.FileConn(f)
 	_ = f.Close()
@@ -238,12 +238,12 @@ func (s *Server) welcome(c *net.UnixConn, h *handshake) {
 	err := h.run()
 	s.mu.Lock()
 	delete(s.conns, c)
-	rests := s.rests
+	isQuiesced := s.isQuiesced
 	s.mu.Unlock()
 	switch {
 	case err == nil:
 		err = s.enter(c, h, who)
-	case rests && who == nil && errors.Is(err, os.ErrDeadlineExceeded):
+	case isQuiesced && who == nil && errors.Is(err, os.ErrDeadlineExceeded):
 		err = s.enter(c, h, identify(c))
 	}
 	if err != nil && who != nil {
@@ -255,9 +255,9 @@ func (s *Server) welcome(c *net.UnixConn, h *handshake) {
 // does not read its answer. s.mu is held.
 func (s *Server) limit(c net.Conn) {
 	now := time.Now()
-	read, write := now.Add(handPatience), now.Add(handPatience)
-	if s.rests {
-		read, write = past, now.Add(answerPatience)
+	read, write := now.Add(handshakeTimeout), now.Add(handshakeTimeout)
+	if s.isQuiesced {
+		read, write = past, now.Add(answerTimeout)
 	} else if s.listener == nil { // by Stop
 		read, write = past, past
 	}
@@ -414,7 +414,7 @@ func (s *Server) Resize(size uint64) {
 func (s *Server) Stop() {
 	s.mu.Lock()
 	l, q := s.listener, s.queue
-	s.listener, s.rests = nil, false
+	s.listener, s.isQuiesced = nil, false
 	for c := range s.conns {
 		s.limit(c) // ends the handshake
 	}
@@ -423,7 +423,7 @@ func (s *Server) Stop() {
 		_ = os.Remove(s.cfg.Path)
 		_ = l.Close()
 	}
-	s.hands.Wait()
+	s.handshakes.Wait()
 	s.mu.Lock()
 	for _, w := range s.waiting {
 		_ = unix.Close(w.fd)

@@ -75,7 +75,7 @@ func (q *Queue) GiveBack() (int, error) {
 	}
 	clear(q.bufs.idle)
 	for i := range q.reqs {
-		if r := &q.reqs[i]; r.place != owned && r.bufID >= 0 {
+		if r := &q.reqs[i]; r.state != owned && r.bufID >= 0 {
 			q.bufs.idle[r.bufID] = true
 		}
 	}

@@ -114,7 +114,7 @@ func (p *ringPort) command(op uapi.CmdOp, c uapi.IOCmd, t uring.Token) {
 // panics, and the next server can map.
 func (q *Queue) FetchAll() {
 	for i := range q.reqs {
-		if q.reqs[i].place != idle {
+		if q.reqs[i].state != idle {
 			panic(fmt.Sprintf("ublk: tag %d of queue %d fetched twice", i, q.cfg.ID))
 		}
 		q.arm(&q.reqs[i], uapi.IOFetchReq, 0)
@@ -140,7 +140,7 @@ func (q *Queue) mapDescs() (err error) {
 
 // arm sends the tag to the kernel.
 func (q *Queue) arm(r *Request, op uapi.CmdOp, res int32) {
-	r.place = armed
+	r.state = armed
 	addr := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(r.buf))))
 	q.port.command(op, uapi.IOCmd{QID: q.cfg.ID, Tag: r.Tag, Result: res, Addr: addr},
 		uring.MakeToken(q.kind, uint8(op), r.Gen, uint32(r.Tag)))
@@ -151,7 +151,7 @@ func (q *Queue) arm(r *Request, op uapi.CmdOp, res int32) {
 // kernel's from here on. The commit goes with the next submit.
 func (q *Queue) Complete(tag uint16, res int32) {
 	r := &q.reqs[tag]
-	if r.place != owned {
+	if r.state != owned {
 		panic(fmt.Sprintf("ublk: tag %d of queue %d completed, but it is not ours", tag, q.cfg.ID))
 	}
 	if r.Data != nil && r.bufID >= 0 {
@@ -167,7 +167,7 @@ type completions Queue
 func (c *completions) Complete(t uring.Token, res int32, _ uint32) {
 	q := (*Queue)(c)
 	r := &q.reqs[t.Index()]
-	if r.place != armed || r.Gen != t.Gen() {
+	if r.state != armed || r.Gen != t.Gen() {
 		panic(fmt.Sprintf("ublk: queue %d: completion %v for a tag that is not with the kernel", q.cfg.ID, t))
 	}
 	if res == uapi.IOResOK {
@@ -182,7 +182,7 @@ func (c *completions) Complete(t uring.Token, res int32, _ uint32) {
 // retire takes a tag out of use: the device stops or is quiesced (ABORT), or
 // the kernel refused a command of ours, which it never should.
 func (q *Queue) retire(r *Request, res int32) {
-	r.place = gone
+	r.state = gone
 	q.nGone++
 	if res != uapi.IOResAbort && q.err == nil {
 		q.err = refusal(q.cfg.ID, r.Tag, res)

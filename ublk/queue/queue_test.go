@@ -92,7 +92,7 @@ func newQueue(t testing.TB, cfg Config) (*Queue, *driver, *sink) {
 
 var small = Config{Depth: 4, MaxIOBytes: 8192, Reserve: 1}
 
-func TestLife(t *testing.T) {
+func TestLifecycle(t *testing.T) {
 	q, d, s := newQueue(t, small)
 	q.FetchAll()
 	if len(d.armed) != 4 || q.count(armed) != 4 {
@@ -351,9 +351,9 @@ func BenchmarkRequest(b *testing.B) {
 }
 
 // count returns how many tags are in the place p.
-func (q *Queue) count(p place) (n int) {
+func (q *Queue) count(p tagState) (n int) {
 	for i := range q.reqs {
-		if q.reqs[i].place == p {
+		if q.reqs[i].state == p {
 			n++
 		}
 	}

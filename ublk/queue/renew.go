@@ -15,7 +15,7 @@ func (q *Queue) Renew(b []byte) error {
 		if unsafe.SliceData(r.buf) != unsafe.SliceData(b) {
 			continue
 		}
-		if r.place != owned {
+		if r.state != owned {
 			panic(fmt.Sprintf("ublk: tag %d of queue %d is the kernel's, and I/O of it in flight", i, q.cfg.ID))
 		}
 		m, err := uring.NewMem(q.cfg.MaxIOBytes, uring.MemOptions{LockOnFault: true, DontFork: true, SmallPages: true})

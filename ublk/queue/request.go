@@ -18,20 +18,20 @@ type Request struct {
 	Sectors uint32 // 512 bytes; 0 for FLUSH
 	Data    []byte // READ: to be filled; WRITE: the payload; else nil. Off-heap.
 
-	place place
+	state tagState
 	buf   []byte     // the tag's buffer, whole
 	bufID int        // of the pool, -1 for memory from elsewhere
 	own   *uring.Mem // that it has by Renew
 }
 
 // tagState says who has a tag.
-type place uint8
+type tagState uint8
 
 const (
-	idle  place = iota // not fetched yet
-	armed              // with the kernel
-	owned              // with us
-	gone               // aborted: never to be used again
+	idle  tagState = iota // not fetched yet
+	armed                 // with the kernel
+	owned                 // with us
+	gone                  // aborted: never to be used again
 )
 
 // FUA reports whether the write must be durable at its completion.
@@ -67,7 +67,7 @@ func (r *Request) load(d *uapi.IODesc) {
 		r.Sector = 0 // the block layer leaves all ones in a flush
 	}
 	r.Data = nil
-	r.place = owned
+	r.state = owned
 	if moves(r.Op) {
 		if uint64(r.Sectors)<<9 > uint64(len(r.buf)) {
 			panic(fmt.Sprintf("ublk: %v does not fit its buffer of %d bytes", r, len(r.buf)))

@@ -8,7 +8,7 @@ import (
 
 // shortWait bounds a wait for more than one completion, and a wait that keeps its processor. It is longer than the tick
 // of most kernels, so that no hardware timer has to be programmed for it.
-const patience = 5 * time.Millisecond
+const shortWait = 5 * time.Millisecond
 
 // Wait describes a wait for one completion beyond the Sure ones. Sure completions are those that come during their
 // submission and need no reaction, such as that of a send to a socket with room. The thread need not wake for them
@@ -22,8 +22,8 @@ type Wait struct {
 // SubmitAndWaitBeyond is SubmitAndWait for w.
 func (r *Ring) SubmitAndWaitBeyond(w Wait) error {
 	min := 1 + w.Sure
-	if (w.Busy || min > 1) && (w.Timeout < 0 || w.Timeout > patience) {
-		w.Timeout = patience
+	if (w.Busy || min > 1) && (w.Timeout < 0 || w.Timeout > shortWait) {
+		w.Timeout = shortWait
 	}
 	switch {
 	case !r.keep(w.Busy) || w.Timeout == 0:

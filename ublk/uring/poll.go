@@ -42,15 +42,17 @@ const (
 )
 
 // pollHistory is what a thread knows of its recent waits. Its times are those of clock.
-type habit struct {
+type pollHistory struct {
 	credit int
 	pauses int           // The number of pauses that have followed each other without a gap.
 	resume time.Duration // the end of the pause
 }
 
-func (h *habit) polls(now time.Duration) bool { return h.credit >= enoughCredit && now >= h.resume }
+func (h *pollHistory) polls(now time.Duration) bool {
+	return h.credit >= enoughCredit && now >= h.resume
+}
 
-func (h *habit) waited(short bool) {
+func (h *pollHistory) waited(short bool) {
 	if short {
 		h.credit = min(h.credit+1, mostCredit)
 	} else {
@@ -59,7 +61,7 @@ func (h *habit) waited(short bool) {
 }
 
 // displaced notes that another thread has had the CPU from then until now.
-func (h *habit) displaced(then, now time.Duration) {
+func (h *pollHistory) displaced(then, now time.Duration) {
 	if then-h.resume >= shortestPause {
 		h.pauses = 0
 	}
@@ -74,7 +76,7 @@ func clock() time.Duration { return time.Since(born) }
 // pollOrSleep is submitAndWait for a thread that keeps its processor; timeout is positive.
 func (r *Ring) pollOrSleep(n uint32, timeout time.Duration) (err error) {
 	limit, begin, done := time.Duration(pollLimit.Load()), clock(), false
-	if r.habit.polls(begin) {
+	if r.pollHistory.polls(begin) {
 		if pollers.Add(1) <= mayPoll.Load() {
 			done, err = r.poll(n, begin+min(limit, timeout))
 		}
@@ -85,7 +87,7 @@ func (r *Ring) pollOrSleep(n uint32, timeout time.Duration) (err error) {
 		err = r.submitAndWait(syscall.RawSyscall6, n, max(timeout-took, 0))
 		took = clock() - begin
 	}
-	r.habit.waited(took <= limit)
+	r.pollHistory.waited(took <= limit)
 	return err
 }
 
@@ -106,7 +108,7 @@ func (r *Ring) poll(n uint32, end time.Duration) (done bool, err error) {
 		}
 		_, _, _ = syscall.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) // it can't fail
 		if now := clock(); now-before >= crowded {
-			r.habit.displaced(before, now)
+			r.pollHistory.displaced(before, now)
 			return false, nil
 		}
 	}

@@ -6,12 +6,12 @@ import (
 )
 
 // A thread polls where nearly all waits are short, and soon stops where they are not.
-func TestHabit_Waits(t *testing.T) {
+func TestPollHistory_Waits(t *testing.T) {
 	for _, row := range []struct {
 		shorts int // between two long waits
 		polls  bool
 	}{{0, false}, {1, false}, {3, false}, {6, true}, {100, true}} {
-		var h habit
+		var h pollHistory
 		polled := 0
 		for i := range 1000 {
 			if h.polls(0) {
@@ -32,9 +32,9 @@ func TestHabit_Waits(t *testing.T) {
 }
 
 // Beside a thread that computes hardly any time is lost by polling; one that came once costs little of it.
-func TestHabit_Displaced(t *testing.T) {
+func TestPollHistory_Displaced(t *testing.T) {
 	const slice, long = 3 * time.Millisecond, 10 * time.Minute
-	h := habit{credit: mostCredit}
+	h := pollHistory{credit: mostCredit}
 	now, lost := time.Hour, time.Duration(0)
 	for end := now + long; now < end; now += slice {
 		if h.polls(now) {
@@ -84,7 +84,7 @@ func TestPollOrSleep(t *testing.T) {
 	t.Cleanup(func() { PollFirst(0, 0) })
 	for places := range 2 {
 		PollFirst(places, 100*time.Microsecond)
-		r.habit = habit{credit: mostCredit}
+		r.pollHistory = pollHistory{credit: mostCredit}
 		before, begin := r.Stats().Enters, clock()
 		if err := r.pollOrSleep(1, time.Millisecond); err != nil {
 			t.Fatal(err)
@@ -92,7 +92,7 @@ func TestPollOrSleep(t *testing.T) {
 		if enters := r.Stats().Enters - before; enters != uint64(1+places) || pollers.Load() != 0 {
 			t.Errorf("%d places: %d enters, %d poll still", places, enters, pollers.Load())
 		}
-		if took := clock() - begin; took >= time.Millisecond && r.habit.credit == mostCredit {
+		if took := clock() - begin; took >= time.Millisecond && r.pollHistory.credit == mostCredit {
 			t.Errorf("%d places: a wait of %v counts as short", places, took)
 		}
 	}

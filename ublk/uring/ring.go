@@ -52,8 +52,8 @@ type Ring struct {
 	handlers [256]Handler // by Kind; 0 stays nil
 	lastKind Kind
 
-	keeps bool  // see KeepProcessors
-	habit habit // see PollFirst
+	keeps       bool        // see KeepProcessors
+	pollHistory pollHistory // see PollFirst
 
 	regions []*region // see Fix
 	fixing  bool      // the table of their buffers is there
@@ -287,7 +287,7 @@ func (r *Ring) Submit() error {
 // ready). It is one io_uring_enter, the thread's only blocking call. Timeout,
 // EINTR and a kernel short of memory are no errors: dispatch and call again.
 func (r *Ring) SubmitAndWait(min uint32, timeout time.Duration) error {
-	if min > 0 && (timeout < 0 || timeout > patience) {
+	if min > 0 && (timeout < 0 || timeout > shortWait) {
 		return r.submitAndWait(blockingSyscall6, min, timeout)
 	}
 	return r.submitAndWait(syscall.Syscall6, min, timeout)

@@ -28,20 +28,20 @@ type Backing struct {
 	MD         *mdfile.File
 	Attach     *replication.Attach
 	Applied    mdfile.Applied // What the replay of a crashed Primary's activity log has done.
-	Sums       *checksum.Plan // It is nil while the disk has no checksums.
+	Checksums  *checksum.Plan // It is nil while the disk has no checksums.
 	// HasLostLabel says that the superblock had a checksum epoch, and that the label of the checksums had another one.
 	HasLostLabel bool
 	// ZeroedTo is the end of the highest range whose Zeroing has begun since the attach, or 0.
 	ZeroedTo unit.Sector
 
-	place  Place
-	memory []*uring.Mem
-	bitmap *bitmap.Bitmap
-	zeroer zeroer
+	location Location
+	memory   []*uring.Mem
+	bitmap   *bitmap.Bitmap
+	zeroer   zeroer
 }
 
 // Location says where the devices of a volume are.
-type Place struct {
+type Location struct {
 	Data      string       // The path of the backing device.
 	Meta      string       // The path of the meta-data device, or "" for internal meta data.
 	Placement md.Placement // Where on their device the meta data are.
@@ -50,12 +50,12 @@ type Place struct {
 	ReadOnly  bool
 	Unlocked  bool // The memory is not locked. Tests without privileges set this.
 
-	OffersSums bool // A disk without checksums gets them as soon as it has the room, unless they were declined.
+	OffersChecksums bool // A disk without checksums gets them as soon as it has the room, unless they were declined.
 
 	// Find is called if the meta data cannot be opened, with the error as why. It may look for internal
 	// meta data at another place, and move them to the end of the device. If Find is nil, the error is
 	// final.
-	Find func(at mdfile.Place, why error) (*mdfile.File, error)
+	Find func(at mdfile.Location, why error) (*mdfile.File, error)
 
 	// Admit is called when Data, Meta and MD are open, before the activity log is applied. Its error ends
 	// OpenBacking. It may be nil.
@@ -67,8 +67,8 @@ type Place struct {
 //
 // An error comes from disk.Open, comes from package md and has one of DRBD's codes, or wraps an errno. If it is
 // a FlushError, the core must be told so with CmdFlushFailed.
-func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
-	b = &Backing{place: p}
+func OpenBacking(p Location, conf replication.DiskConf) (b *Backing, err error) {
+	b = &Backing{location: p}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, b.Close())
@@ -85,7 +85,7 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 			return b, &FlushError{err}
 		}
 	}
-	at := mdfile.Place{Device: b.Meta, Placement: p.Placement, Capacity: uint64(b.Meta.Size())}
+	at := mdfile.Location{Device: b.Meta, Placement: p.Placement, Capacity: uint64(b.Meta.Size())}
 	if b.MD, err = mdfile.Open(at); err != nil && p.Find != nil && !p.ReadOnly {
 		b.MD, err = p.Find(at, err)
 	}
@@ -109,14 +109,14 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 		if b.Applied, err = b.MD.ApplyAL(); err != nil {
 			return b, fmt.Errorf("apply the activity log of %s: %w", b.Meta.Path(), err)
 		}
-		if err = b.planSums(&conf); err != nil {
+		if err = b.planChecksums(&conf); err != nil {
 			return b, err
 		}
 	}
 	return b, b.load(p, conf)
 }
 
-func (b *Backing) open(p Place) (err error) {
+func (b *Backing) open(p Location) (err error) {
 	if b.Data, err = disk.Open(p.Data, p.ReadOnly); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (e *FlushError) Error() string {
 func (e *FlushError) Unwrap() error { return e.Err }
 
 // load reads the bitmap, and fills in b.Attach for the core.
-func (b *Backing) load(p Place, conf replication.DiskConf) error {
+func (b *Backing) load(p Location, conf replication.DiskConf) error {
 	pages, err := b.mem(replication.MetaPages*md.BlockSize, uring.MemOptions{Populate: true, Lock: !p.Unlocked, DontFork: true})
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func (b *Backing) load(p Place, conf replication.DiskConf) error {
 	}
 	b.Attach = &replication.Attach{
 		Super: b.MD.Super, Layout: b.MD.Layout, Bitmap: b.bitmap, Limits: Limits(b.Data),
-		Conf: conf, Pages: pages, MaxSize: size, Tally: b.MD.Tally(),
+		Conf: conf, Pages: pages, MaxSize: size, ALSeq: b.MD.ALSeq(),
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 // file stand in for the volatile cache of a disk.
 func TestOpenBackingFlushesTheData(t *testing.T) {
 	n, dir := &node{t: t}, t.TempDir()
-	place := bind.Place{Data: filepath.Join(dir, "data"), Meta: filepath.Join(dir, "meta"), Placement: md.FlexExternal, Unlocked: true}
+	place := bind.Location{Data: filepath.Join(dir, "data"), Meta: filepath.Join(dir, "meta"), Placement: md.FlexExternal, Unlocked: true}
 	n.check(os.WriteFile(place.Meta, make([]byte, 1<<20), 0o600))
 	n.check(bindtest.Create(place, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}))
 	n.check(os.WriteFile(place.Data, make([]byte, 1<<20), 0o600))

@@ -20,14 +20,14 @@ func (b *Backing) Capacity(ring actlog.Ring, needs mdfile.Needs) (*replication.C
 	if err := b.Meta.Refresh(); err != nil {
 		return nil, &MetaError{err}
 	}
-	shape := b.MD.Super.Shape(b.place.Placement, uint64(b.Meta.Size()))
+	shape := b.MD.Super.Shape(b.location.Placement, uint64(b.Meta.Size()))
 	shape.Ring = ring
 	l, err := shape.Layout()
 	if err != nil {
 		return nil, err
 	}
 	k := &replication.Capacity{Layout: l, Ring: ring, MaxSize: b.usable(l)}
-	if area, fits := b.RoomForSums(l, needs); fits {
+	if area, fits := b.RoomForChecksums(l, needs); fits {
 		k.MaxSize = unit.SectorsOf(area.Start)
 	}
 	if unit.BitsFor(k.MaxSize) > unit.BitsFor(needs.Used) {
@@ -40,7 +40,7 @@ func (b *Backing) Capacity(ring actlog.Ring, needs mdfile.Needs) (*replication.C
 func (b *Backing) Adopt(k *replication.Capacity) {
 	b.MD.Layout, b.MD.Super.Ring = k.Layout, k.Ring
 	b.MD.Capacity = uint64(b.Meta.Size())
-	b.MD.Super.Place(k.Layout)
+	b.MD.Super.SetLayout(k.Layout)
 }
 
 // usable returns how large the data area can be if the meta data have the layout l.

@@ -19,10 +19,10 @@ var causes = []struct {
 	{tcp.ErrParams, state.CauseConfiguration},
 	{tcp.ErrWrongPacket, state.CauseProtocolError},
 	{tcp.ErrDialects, state.CauseDialects},
-	{tcp.ErrPeerInClear, state.CausePeerInClear},
+	{tcp.ErrPeerInClear, state.CausePeerUnencrypted},
 	{tcp.ErrTLSHandshake, state.CauseTLSHandshake},
 	{tcp.ErrAuthentication, state.CauseAuthentication},
-	{tcp.ErrStranger, state.CauseStranger},
+	{tcp.ErrStranger, state.CauseWrongPeerKey},
 	{tcp.ErrUnknownToPeer, state.CauseUnknownToPeer},
 	{tcp.ErrRemoved, state.CauseRemoved},
 	{unix.EBADMSG, state.CauseDamagedPacket}, // The kernel's TLS says so of a record that it cannot decrypt.

@@ -18,8 +18,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// firstTrouble dials until the dialer has something to say.
-func firstTrouble(p tcp.Params) (trouble error) {
+// firstDialError dials until the dialer has something to say.
+func firstDialError(p tcp.Params) (trouble error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	p.Trouble = func(err error) {
@@ -43,9 +43,9 @@ func TestCausesOfTheDialer(t *testing.T) {
 	busy := netip.MustParseAddrPort(taken.Addr().String())
 	_, late := (&net.Dialer{Deadline: time.Unix(1, 0)}).Dial("tcp4", busy.String())
 	for want, err := range map[state.Cause]error{
-		state.CauseNobodyListens: firstTrouble(tcp.Params{Local: tcptest.Addr(t), Remote: tcptest.Addr(t)}),
-		state.CausePortInUse:     firstTrouble(tcp.Params{Local: busy, Remote: tcptest.Addr(t)}),
-		state.CauseConfiguration: firstTrouble(tcp.Params{}),
+		state.CauseNobodyListens: firstDialError(tcp.Params{Local: tcptest.Addr(t), Remote: tcptest.Addr(t)}),
+		state.CausePortInUse:     firstDialError(tcp.Params{Local: busy, Remote: tcptest.Addr(t)}),
+		state.CauseConfiguration: firstDialError(tcp.Params{}),
 		state.CauseNoAnswer:      late,
 		state.CauseNetwork:       errors.New("connection refused"), // Words alone are no cause.
 	} {

@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// WhyNoSums returns the reason why the disk cannot have checksums however large it is, or "".
-func (b *Backing) WhyNoSums() string {
+// WhyNoChecksums returns the reason why the disk cannot have checksums however large it is, or "".
+func (b *Backing) WhyNoChecksums() string {
 	switch l := b.Data.Limits(); {
 	case b.Data != b.Meta:
 		return "its meta data are on another device"
@@ -27,36 +27,38 @@ func (b *Backing) WhyNoSums() string {
 }
 
 // TakesOffer reports whether the disk could have checksums, and nobody has asked for them or declined them yet.
-func (b *Backing) TakesOffer() bool { return b.MD.Super.Seal == md.NoSeal && b.WhyNoSums() == "" }
+func (b *Backing) TakesOffer() bool {
+	return b.MD.Super.ChecksumEpoch == md.NoChecksumEpoch && b.WhyNoChecksums() == ""
+}
 
-// planSums decides which checksums the disk is attached with.
-func (b *Backing) planSums(conf *replication.DiskConf) (err error) {
-	asked := []unit.Sector{conf.DiskSize, b.place.Needed}
-	if b.WhyNoSums() != "" {
+// planChecksums decides which checksums the disk is attached with.
+func (b *Backing) planChecksums(conf *replication.DiskConf) (err error) {
+	asked := []unit.Sector{conf.DiskSize, b.location.Needed}
+	if b.WhyNoChecksums() != "" {
 		asked = append(asked, b.MD.Layout.MaxData)
 	}
 	found := *b.MD // The checksum epoch that the disk came with decides how much may be erased.
-	hadSums := found.Super.Seal.IsDrawn()
-	if b.place.OffersSums && b.TakesOffer() {
-		b.MD.Super.Seal = md.SealWanted
+	hadChecksums := found.Super.ChecksumEpoch.IsActive()
+	if b.location.OffersChecksums && b.TakesOffer() {
+		b.MD.Super.ChecksumEpoch = md.ChecksumsWanted
 	}
-	if b.Sums, err = b.MD.PlanSums(rand.Uint64(), asked...); err != nil {
+	if b.Checksums, err = b.MD.PlanChecksums(rand.Uint64(), asked...); err != nil {
 		return fmt.Errorf("store the checksum epoch on %s: %w", b.Meta.Path(), err)
 	}
-	if b.Sums == nil && b.MD.Super.Seal == md.SealWanted {
-		if err := found.EraseSums(found.Super.EffectiveSize); err != nil {
+	if b.Checksums == nil && b.MD.Super.ChecksumEpoch == md.ChecksumsWanted {
+		if err := found.EraseChecksums(found.Super.EffectiveSize); err != nil {
 			return fmt.Errorf("give up the checksums on %s: %w", b.Meta.Path(), err)
 		}
 	}
-	b.HasLostLabel = hadSums && b.Sums != nil && b.Sums.IsNew
+	b.HasLostLabel = hadChecksums && b.Checksums != nil && b.Checksums.IsNew
 	return nil
 }
 
-// RoomForSums returns the area that checksums would have beside meta data with the layout l. It returns false if the
+// RoomForChecksums returns the area that checksums would have beside meta data with the layout l. It returns false if the
 // disk wants none, or cannot have them.
-func (b *Backing) RoomForSums(l md.Layout, needs mdfile.Needs) (checksum.Area, bool) {
-	if !b.MD.Super.Seal.WantsSums() || b.WhyNoSums() != "" {
+func (b *Backing) RoomForChecksums(l md.Layout, needs mdfile.Needs) (checksum.Area, bool) {
+	if !b.MD.Super.ChecksumEpoch.WantsChecksums() || b.WhyNoChecksums() != "" {
 		return checksum.Area{}, false
 	}
-	return mdfile.SumsArea(b.MD.Super.Version, l, needs)
+	return mdfile.ChecksumsArea(b.MD.Super.Version, l, needs)
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // Digest serves as engine.Config.Digest. It returns the function that computes the digest named alg.
-func Digest(alg string) (engine.SumFunc, error) {
+func Digest(alg string) (engine.DigestFunc, error) {
 	d, err := digest.New(alg)
 	if err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ type node struct {
 	id      uint8
 	e       *engine.Engine
 	queue   *enginetest.Queue
-	place   bind.Place
+	place   bind.Location
 	backing *bind.Backing
 	null    bool              // The disk does nothing.
 	stall   *enginetest.Stall // If it is set, the disk can be made to hang.
@@ -55,7 +55,7 @@ func (n *node) newDisk() {
 	path := filepath.Join(n.t.TempDir(), fmt.Sprintf("lower%d", n.id))
 	n.check(os.WriteFile(path, nil, 0o600))
 	n.check(os.Truncate(path, lowerSize))
-	n.place = bind.Place{Data: path, Placement: md.Internal, Node: int(n.id), Unlocked: os.Geteuid() != 0}
+	n.place = bind.Location{Data: path, Placement: md.Internal, Node: int(n.id), Unlocked: os.Geteuid() != 0}
 	n.check(bindtest.Create(n.place, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}))
 }
 

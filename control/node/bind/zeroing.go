@@ -45,8 +45,8 @@ type zeroer struct {
 
 // Room returns how large the volume could be beside the meta data and the checksums, as they lie now.
 func (b *Backing) Room() unit.Sector {
-	if b.Sums != nil {
-		return unit.SectorsOf(b.Sums.Area.Start)
+	if b.Checksums != nil {
+		return unit.SectorsOf(b.Checksums.Area.Start)
 	}
 	return b.usable(b.MD.Layout)
 }
@@ -112,8 +112,8 @@ func (b *Backing) DropZeroing() {
 	b.zeroer.now = nil
 }
 
-// closePatience is how long Close waits for the last piece of a Zeroing. The disk may hang.
-const closePatience = 2 * time.Second
+// closeTimeout is how long Close waits for the last piece of a Zeroing. The disk may hang.
+const closeTimeout = 2 * time.Second
 
 // endZeroing stops the Zeroing for good. The device cannot be attached again before its last write has ended, because the
 // next volume might have grown over that place by then.
@@ -134,6 +134,6 @@ func (b *Backing) endZeroing() {
 	}()
 	select {
 	case <-released:
-	case <-time.After(closePatience):
+	case <-time.After(closeTimeout):
 	}
 }

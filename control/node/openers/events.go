@@ -64,43 +64,43 @@ func (t *Tracker) takeEvents() {
 		for b := buf[:max(n, 0)]; len(b) > 0; b = b[binary.NativeEndian.Uint32(b):] {
 			mask, pid := binary.NativeEndian.Uint64(b[eventMask:]), int(int32(binary.NativeEndian.Uint32(b[eventPID:])))
 			if mask&unix.FAN_Q_OVERFLOW != 0 {
-				t.doubtAll()
+				t.invalidateAll()
 				continue
 			}
 			handle := b[handleStart:][:binary.NativeEndian.Uint32(b[handleBytes:])]
 			if d := t.byHandle[string(handle)]; d != nil {
-				t.heard(d, pid, mask)
+				t.onEvent(d, pid, mask)
 			}
 		}
 	}
 }
 
-// mostOpeners is how many openers of a disk are remembered before those that have gone are dropped.
-const mostOpeners = 64
+// maxOpeners is how many openers of a disk are remembered before those that have gone are dropped.
+const maxOpeners = 64
 
 // onEvent records that a process has opened or closed a disk. pid is 0 for a process outside our pid namespace. The
 // daemon's children are its helpers, and do not count as users.
-func (t *Tracker) heard(d *disk, pid int, mask uint64) {
+func (t *Tracker) onEvent(d *disk, pid int, mask uint64) {
 	process, exists := procfs.ProcessOf(pid)
 	if process.Parent == os.Getpid() {
 		return
 	}
 	d.unsure = true
-	t.stir()
+	t.markChanged()
 	if mask&unix.FAN_OPEN != 0 && exists {
-		if len(d.openers) >= mostOpeners && len(d.openers)%mostOpeners == 0 {
-			d.lookAtUsers()
+		if len(d.openers) >= maxOpeners && len(d.openers)%maxOpeners == 0 {
+			d.refreshUsers()
 		}
-		d.openers[pid] = &opener{pid: pid, name: process.Name, heard: time.Now()}
+		d.openers[pid] = &opener{pid: pid, name: process.Name, openedAt: time.Now()}
 	}
 	if o := d.openers[pid]; o != nil && mask&unix.FAN_CLOSE != 0 {
 		o.closed = true
 	}
 }
 
-// followRest is how long events pile up, so that a program that opens a disk in a loop does not keep
+// eventBatchDelay is how long events pile up, so that a program that opens a disk in a loop does not keep
 // a CPU busy.
-const followRest = 5 * time.Millisecond
+const eventBatchDelay = 5 * time.Millisecond
 
 // Follow signals Changed as soon as a disk's node is opened or closed, or the mounts of our namespace change. It
 // returns when ctx ends, which must be before Close.
@@ -129,10 +129,10 @@ func (t *Tracker) Follow(ctx context.Context) error {
 			for _, d := range t.disks {
 				d.unsure = d.unsure || d.open // The user may have been a mount that came and went between two refreshes.
 			}
-			t.stir()
+			t.markChanged()
 		}
 		t.mu.Unlock()
-		time.Sleep(followRest)
+		time.Sleep(eventBatchDelay)
 	}
 	return nil
 }

@@ -10,17 +10,17 @@ import (
 // This file is the course of one inquiry, as the package's comment describes it.
 
 const (
-	// stepPatience is how long the helper may take for a step, its own start included. It is
+	// stepTimeout is how long the helper may take for a step, its own start included. It is
 	// generous, because a busy machine must not make a closed disk count as open.
-	stepPatience = 30 * time.Second
-	// closePatience is how long a marker is held for a close that has neither returned nor been
+	stepTimeout = 30 * time.Second
+	// closeTimeout is how long a marker is held for a close that has neither returned nor been
 	// seen to be the last one.
-	closePatience = 5 * time.Second
-	// markerPatience is the longest time for which the marker is held so that another opener can leave.
+	closeTimeout = 5 * time.Second
+	// markerTimeout is the longest time for which the marker is held so that another opener can leave.
 	// udev opens every new disk for a moment, and a marker that fails leaves an I/O error in the
 	// kernel's log. The whole time is used only beside such a probe, or on a node that cannot serve the
-	// marker's read. Otherwise the read is served after userPatience, because a mount may wait for it.
-	markerPatience = probePatience
+	// marker's read. Otherwise the read is served after userGrace, because a mount may wait for it.
+	markerTimeout = probeGrace
 	// pollPause is the time between two tries. The kernel has no event for a last close.
 	pollPause = 10 * time.Millisecond
 )
@@ -89,7 +89,7 @@ func (q *inquiry) run(s *session) error {
 		}
 		return nil
 	case <-q.hurried:
-	case <-time.After(closePatience): // somebody else was quicker to read the page
+	case <-time.After(closeTimeout): // somebody else was quicker to read the page
 	}
 	return errors.New("the kernel did not start to read a page of it")
 }
@@ -100,12 +100,12 @@ func (q *inquiry) closeBehindMarker(s *session, m *marker) error {
 	for begin := time.Now(); ; {
 		since := time.Now()
 		s.send(opReopen, "")
-		r, err := s.await(closePatience)
+		r, err := s.await(closeTimeout)
 		if errors.Is(err, errNoAnswer) {
 			// The helper can't read its stack, or it waits in open behind somebody else's last
 			// close. Once the marker is answered, the page cache tells whether there was a last close.
 			m.release()
-			if r, err = s.await(stepPatience); err == nil {
+			if r, err = s.await(stepTimeout); err == nil {
 				q.found(r.Cached, since)
 			}
 			return err
@@ -120,8 +120,8 @@ func (q *inquiry) closeBehindMarker(s *session, m *marker) error {
 		}
 		q.found(true, since)
 		// A user that is no probe may be waiting for the marker itself: a mount empties the page cache.
-		stays := q.wasOpen || time.Since(begin) > userPatience && !q.isProbed()
-		if m.serve(stays) || r.Others || time.Since(begin) > markerPatience {
+		stays := q.wasOpen || time.Since(begin) > userGrace && !q.isProbed()
+		if m.serve(stays) || r.Others || time.Since(begin) > markerTimeout {
 			return nil
 		}
 		select {

@@ -20,7 +20,7 @@ import (
 type opener struct {
 	pid      int
 	name     string
-	heard    time.Time // When it last opened the disk.
+	openedAt time.Time // When it last opened the disk.
 	closed   bool      // It has closed the disk since, though it may have other descriptors.
 	fds      []string  // Its descriptors of the disk, as paths in /proc; nil if they have to be searched.
 	writable bool
@@ -29,22 +29,22 @@ type opener struct {
 // probes are the programs that open every disk for a moment.
 var probes = []string{"(udev-worker)", "systemd-udevd", "blkid"}
 
-// mostDescriptors is how many descriptors of an opener are searched for the disk. If the disk is not
+// maxDescriptors is how many descriptors of an opener are searched for the disk. If the disk is not
 // among them, an inquiry finds the opener.
-const mostDescriptors = 1024
+const maxDescriptors = 1024
 
-// installPatience is how long an opener may be without a descriptor. The kernel reports an open
+// descriptorGrace is how long an opener may be without a descriptor. The kernel reports an open
 // before it gives the descriptor to the process.
-const installPatience = time.Second
+const descriptorGrace = time.Second
 
 // refresh brings fds up to date, and returns false if the opener can be forgotten.
-func (o *opener) look(dev uint64) bool {
+func (o *opener) refresh(dev uint64) bool {
 	if len(o.fds) == 0 || slices.ContainsFunc(o.fds, func(fd string) bool { return !isDescriptorOf(fd, dev) }) {
 		dir, err := os.Open(fmt.Sprintf("/proc/%d/fd", o.pid))
 		if err != nil {
 			return false
 		}
-		names, _ := dir.Readdirnames(mostDescriptors) // the process may end meanwhile
+		names, _ := dir.Readdirnames(maxDescriptors) // the process may end meanwhile
 		_ = dir.Close()
 		o.fds, o.writable = nil, false
 		for _, name := range names {
@@ -55,7 +55,7 @@ func (o *opener) look(dev uint64) bool {
 			}
 		}
 	}
-	return len(o.fds) > 0 || !o.closed && time.Since(o.heard) < installPatience
+	return len(o.fds) > 0 || !o.closed && time.Since(o.openedAt) < descriptorGrace
 }
 
 // isDescriptorOf follows no link that leads out of /dev: a file server that is gone would block it.
@@ -65,14 +65,14 @@ func isDescriptorOf(fd string, dev uint64) bool {
 	return err == nil && strings.HasPrefix(to, "/dev/") && unix.Stat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK && st.Rdev == dev
 }
 
-// lookAtUsers brings holders and writable up to date, except for mounts.
-func (d *disk) lookAtUsers() {
+// refreshUsers brings holders and writable up to date, except for mounts.
+func (d *disk) refreshUsers() {
 	d.holders, d.descriptor, d.writable = nil, false, false
 	for pid, o := range d.openers {
-		if !o.look(d.dev) {
+		if !o.refresh(d.dev) {
 			delete(d.openers, pid)
 		} else if len(o.fds) > 0 {
-			d.holders = append(d.holders, ublk.Holder{PID: pid, Comm: o.name, How: "open", Since: o.heard})
+			d.holders = append(d.holders, ublk.Holder{PID: pid, Comm: o.name, How: "open", Since: o.openedAt})
 			d.descriptor, d.writable = true, d.writable || o.writable
 		}
 	}

@@ -138,8 +138,8 @@ func (s *session) send(o op, path string) {
 }
 
 // await returns the answer to the last step, or errNoAnswer after a time.
-func (s *session) await(patience time.Duration) (result, error) {
-	timer := time.NewTimer(patience)
+func (s *session) await(timeout time.Duration) (result, error) {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case r := <-s.results:
@@ -156,7 +156,7 @@ func (s *session) await(patience time.Duration) (result, error) {
 
 func (s *session) do(o op, path string) (result, error) {
 	s.send(o, path)
-	return s.await(stepPatience)
+	return s.await(stepTimeout)
 }
 
 // end returns when the helper has closed the disk. If the disk hangs, so does end.

@@ -20,17 +20,17 @@ type Tracker struct {
 	helper     helper
 	path       func(id int) string
 	references string // The path of the driver's reference count.
-	stirred    chan struct{}
+	changed    chan struct{}
 
-	mu          sync.Mutex
-	events      int // fanotify; -1 if there is none.
-	mounts      mountTable
-	disks       map[int]*disk
-	byHandle    map[string]*disk
-	changes     uint64
-	unexplained int    // The driver's references that known users did not explain at the last refresh.
-	doubts      uint64 // How often something has happened that makes the answers about all disks expire.
-	ours        int    // How many of our own helpers may have a disk open.
+	mu            sync.Mutex
+	events        int // fanotify; -1 if there is none.
+	mounts        mountTable
+	disks         map[int]*disk
+	byHandle      map[string]*disk
+	changes       uint64
+	unexplained   int    // The driver's references that known users did not explain at the last refresh.
+	invalidations uint64 // How often something has happened that makes the answers about all disks expire.
+	ours          int    // How many of our own helpers may have a disk open.
 }
 
 // disk is what a Tracker knows of one disk. The Tracker's mu guards it.
@@ -47,19 +47,19 @@ type disk struct {
 	searched             []ublk.Holder // The mounts of other namespaces and the users of partitions, at the last inquiry on a Secondary.
 	descriptor, writable bool
 
-	inquiry *inquiry  // The one that runs.
-	open    bool      // The last inquiry found the disk open, or failed.
-	opened  time.Time // When the first of the inquiries in a row found the disk open.
-	failure error     // Why it failed.
-	since   time.Time // The answer held at some moment after this time.
-	unsure  bool      // The disk was opened or closed since the last inquiry began.
-	doubts  uint64    // The Tracker's invalidations when the last inquiry began.
-	helpers int       // How many helpers other than an inquiry's may have the disk open.
+	inquiry       *inquiry  // The one that runs.
+	open          bool      // The last inquiry found the disk open, or failed.
+	opened        time.Time // When the first of the inquiries in a row found the disk open.
+	failure       error     // Why it failed.
+	since         time.Time // The answer held at some moment after this time.
+	unsure        bool      // The disk was opened or closed since the last inquiry began.
+	invalidations uint64    // The Tracker's invalidations when the last inquiry began.
+	helpers       int       // How many helpers other than an inquiry's may have the disk open.
 }
 
 // New makes a Tracker. helper returns a command that ends up in Serve.
 func New(helper func() *exec.Cmd) *Tracker {
-	t := &Tracker{path: ublk.BlockPath, references: "/sys/module/ublk_drv/refcnt", stirred: make(chan struct{}, 1),
+	t := &Tracker{path: ublk.BlockPath, references: "/sys/module/ublk_drv/refcnt", changed: make(chan struct{}, 1),
 		events: newEvents(), disks: map[int]*disk{}, byHandle: map[string]*disk{}}
 	t.helper.command = helper
 	return t
@@ -102,7 +102,7 @@ func (t *Tracker) Live(id int) {
 	d := t.disk(id)
 	d.trap, d.unsure = d.next, true
 	t.watch(d)
-	t.stir()
+	t.markChanged()
 }
 
 // Stopping says that a disk is about to be stopped, which waits for a marker that is held.
@@ -126,16 +126,16 @@ func (t *Tracker) Forget(id int) {
 }
 
 // Changed returns a channel that has an element when the result of Uses may have changed.
-func (t *Tracker) Stirred() <-chan struct{} { return t.stirred }
+func (t *Tracker) Changed() <-chan struct{} { return t.changed }
 
-func (t *Tracker) stir() {
+func (t *Tracker) markChanged() {
 	t.changes++
-	t.ring()
+	t.wake()
 }
 
-func (t *Tracker) ring() {
+func (t *Tracker) wake() {
 	select {
-	case t.stirred <- struct{}{}:
+	case t.changed <- struct{}{}:
 	default: // The channel has its element already.
 	}
 }
@@ -159,8 +159,8 @@ func (t *Tracker) Uses(ids []int) map[int]ublk.Use {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	uses := map[int]ublk.Use{}
-	for id, d := range t.look(ids) {
-		if !d.hasKnownUser() && t.isDoubtful(d) {
+	for id, d := range t.refresh(ids) {
+		if !d.hasKnownUser() && t.isExpired(d) {
 			t.inquire(d)
 		}
 		uses[id] = d.use()
@@ -169,8 +169,8 @@ func (t *Tracker) Uses(ids []int) map[int]ublk.Use {
 }
 
 // Settle waits, no longer than timeout, until the kernel has answered the inquiries that Uses starts.
-func (t *Tracker) Settle(ids []int, patience time.Duration) {
-	late := time.NewTimer(patience)
+func (t *Tracker) Settle(ids []int, timeout time.Duration) {
+	late := time.NewTimer(timeout)
 	defer late.Stop()
 	for range 2 { // the driver's references are not counted while an earlier inquiry runs
 		t.Uses(ids)
@@ -197,7 +197,7 @@ func (t *Tracker) Settle(ids []int, patience time.Duration) {
 
 // refresh brings the known users of some disks up to date, and returns those of the disks that exist. The caller holds
 // mu.
-func (t *Tracker) look(ids []int) map[int]*disk {
+func (t *Tracker) refresh(ids []int) map[int]*disk {
 	t.takeEvents()
 	there := map[int]*disk{}
 	for _, id := range ids {
@@ -209,7 +209,7 @@ func (t *Tracker) look(ids []int) map[int]*disk {
 			continue
 		}
 		there[id] = d
-		d.lookAtUsers()
+		d.refreshUsers()
 	}
 	points := t.mounts.points()
 	for _, d := range t.disks {
@@ -244,40 +244,40 @@ func (t *Tracker) countReferences() {
 	}
 	if unexplained != t.unexplained {
 		t.unexplained = unexplained
-		t.doubtAll()
+		t.invalidateAll()
 	}
 }
 
-func (t *Tracker) doubtAll() {
-	t.doubts++
-	t.stir()
+func (t *Tracker) invalidateAll() {
+	t.invalidations++
+	t.markChanged()
 }
 
 const (
 	// answerLifetime is how long an answer stays valid at most, where a change may have gone unnoticed.
-	believed = 10 * time.Second
-	// openBelieved is the same for the answer "open" if the driver has no reference count: nothing
+	answerLifetime = 10 * time.Second
+	// openAnswerLifetime is the same for the answer "open" if the driver has no reference count: nothing
 	// at all tells of such a user's close.
-	openBelieved = 2 * time.Second
+	openAnswerLifetime = 2 * time.Second
 	// inquiryGapPerDisk spaces the inquiries after all answers have expired at once, so that they cost a node with many
 	// disks no larger share of a CPU than a node with few.
-	restPerDisk = 10 * time.Millisecond
+	inquiryGapPerDisk = 10 * time.Millisecond
 )
 
 // isExpired reports whether the last answer about a disk is too old. The caller holds mu.
-func (t *Tracker) isDoubtful(d *disk) bool {
+func (t *Tracker) isExpired(d *disk) bool {
 	age := time.Since(d.since)
 	switch {
 	case d.unsure:
 		return true
 	case d.open && age > t.openFor(d):
 		return true
-	case age < time.Duration(len(t.disks)-1)*restPerDisk:
+	case age < time.Duration(len(t.disks)-1)*inquiryGapPerDisk:
 		return false
-	case d.doubts != t.doubts:
+	case d.invalidations != t.invalidations:
 		return true
 	}
-	return (t.references == "" || d.handle == "") && age > believed
+	return (t.references == "" || d.handle == "") && age > answerLifetime
 }
 
 // openFor returns how long the answer "open" stays valid. A close is reported before it has written the page cache out,
@@ -285,9 +285,9 @@ func (t *Tracker) isDoubtful(d *disk) bool {
 func (t *Tracker) openFor(d *disk) time.Duration {
 	pause := max(d.since.Sub(d.opened), 0) + pollPause
 	if t.references == "" {
-		return min(pause, openBelieved)
+		return min(pause, openAnswerLifetime)
 	}
-	return min(pause, believed)
+	return min(pause, answerLifetime)
 }
 
 // inquire starts an inquiry unless one runs, or none can be made now. The caller holds mu.
@@ -298,7 +298,7 @@ func (t *Tracker) inquire(d *disk) {
 	q := newInquiry(d.path, d.trap)
 	q.wasOpen = d.open
 	q.isProbed = func() bool { return t.isProbed(d) }
-	d.inquiry, d.unsure, d.doubts = q, false, t.doubts
+	d.inquiry, d.unsure, d.invalidations = q, false, t.invalidations
 	t.ours++
 	q.found = func(open bool, since time.Time) { t.note(d, q, open, since, nil) }
 	go func() {
@@ -315,7 +315,7 @@ func (t *Tracker) inquire(d *disk) {
 			defer t.mu.Unlock()
 			t.ours--
 		})
-		defer time.AfterFunc(closePatience, uncount).Stop()
+		defer time.AfterFunc(closeTimeout, uncount).Stop()
 		if s != nil {
 			s.end()
 		}
@@ -326,9 +326,9 @@ func (t *Tracker) inquire(d *disk) {
 		d.inquiry = nil
 		close(q.ended)
 		if d.unsure && !d.hasKnownUser() {
-			t.stir()
+			t.markChanged()
 		} else if wait := t.openFor(d); d.open && wait < time.Second {
-			time.AfterFunc(wait, t.ring)
+			time.AfterFunc(wait, t.wake)
 		}
 	}()
 }
@@ -347,7 +347,7 @@ func (t *Tracker) search(d *disk, q *inquiry) {
 	defer t.mu.Unlock()
 	was := d.use()
 	if d.searched = found; d.use() != was {
-		t.stir()
+		t.markChanged()
 	}
 }
 
@@ -356,7 +356,7 @@ func (t *Tracker) isProbed(d *disk) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.takeEvents()
-	d.lookAtUsers()
+	d.refreshUsers()
 	return slices.ContainsFunc(d.knownUsers(), IsProbe)
 }
 
@@ -366,7 +366,7 @@ func (t *Tracker) note(d *disk, q *inquiry, open bool, since time.Time, failure 
 	defer t.mu.Unlock()
 	if open != d.open {
 		d.opened = since
-		t.stir()
+		t.markChanged()
 	}
 	d.open, d.since, d.failure = open, since, failure
 	if !open {

@@ -72,7 +72,7 @@ func TestKnownOpener(t *testing.T) {
 }
 
 // That no user is known is no proof: a disk about which the kernel can't be asked counts as open.
-func TestDoubtCountsAsOpen(t *testing.T) {
+func TestUnknownCountsAsOpen(t *testing.T) {
 	tracker, _ := loopTracker(t)
 	err := tracker.Unused(ended(), 0)
 	if busy := (*ublk.BusyError)(nil); !errors.Is(err, ErrNotServed) && !errors.As(err, &busy) { // udev may have it open

@@ -16,10 +16,10 @@ import (
 // This file gives the answer on which a demotion, a down and the consent to a peer's promotion rest.
 
 const (
-	// userPatience is how long a user is given to close the disk.
-	userPatience = 500 * time.Millisecond
-	// probePatience is how long udev and blkid are given, and an engine to take the disk over.
-	probePatience = 10 * time.Second
+	// userGrace is how long a user is given to close the disk.
+	userGrace = 500 * time.Millisecond
+	// probeGrace is how long udev and blkid are given, and an engine to take the disk over.
+	probeGrace = 10 * time.Second
 )
 
 // Unnamed is the holder of a disk that the kernel says is open, when no user of it is known.
@@ -35,14 +35,14 @@ func (t *Tracker) Unused(ctx context.Context, id int) error {
 	begin := time.Now()
 	lenient := begin // when the obstacle last was one that usually goes away by itself
 	for {
-		wait, patience, err := t.check(id, begin)
+		wait, timeout, err := t.check(id, begin)
 		if err == nil {
 			return nil
 		}
-		if patience > userPatience && time.Since(begin) < patience {
+		if timeout > userGrace && time.Since(begin) < timeout {
 			lenient = time.Now()
 		}
-		if time.Since(lenient) > userPatience {
+		if time.Since(lenient) > userGrace {
 			return err
 		}
 		select {
@@ -56,23 +56,23 @@ func (t *Tracker) Unused(ctx context.Context, id int) error {
 
 // check is one attempt of Unused. It returns nil if the disk was found closed after begin. timeout says how long the
 // obstacle is worth waiting for. If wait is not nil, it is closed when the kernel has answered.
-func (t *Tracker) check(id int, begin time.Time) (wait <-chan struct{}, patience time.Duration, err error) {
+func (t *Tracker) check(id int, begin time.Time) (wait <-chan struct{}, timeout time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	d := t.look([]int{id})[id]
+	d := t.refresh([]int{id})[id]
 	if d == nil {
 		path := t.path(id)
 		if _, err := os.Stat("/sys/block/" + path[len("/dev/"):]); errors.Is(err, os.ErrNotExist) {
 			return nil, 0, nil
 		}
-		return nil, probePatience, inDoubt(path, unix.ENOENT)
+		return nil, probeGrace, assumedOpen(path, unix.ENOENT)
 	}
 	if users := d.knownUsers(); len(users) > 0 {
-		patience = probePatience
+		timeout = probeGrace
 		if slices.ContainsFunc(users, func(u ublk.Holder) bool { return !IsProbe(u) }) {
-			patience = userPatience
+			timeout = userGrace
 		}
-		return nil, patience, &ublk.BusyError{Path: d.path, Holders: users}
+		return nil, timeout, &ublk.BusyError{Path: d.path, Holders: users}
 	}
 	current := !d.since.Before(begin)
 	if current && !d.open {
@@ -84,13 +84,13 @@ func (t *Tracker) check(id int, begin time.Time) (wait <-chan struct{}, patience
 	}
 	switch {
 	case d.trap == nil:
-		return nil, probePatience, inDoubt(d.path, ErrNotServed)
+		return nil, probeGrace, assumedOpen(d.path, ErrNotServed)
 	case !current:
-		return wait, stepPatience, inDoubt(d.path, errNoAnswer)
+		return wait, stepTimeout, assumedOpen(d.path, errNoAnswer)
 	case d.failure != nil:
-		return nil, probePatience, inDoubt(d.path, d.failure)
+		return nil, probeGrace, assumedOpen(d.path, d.failure)
 	}
-	return nil, userPatience, &ublk.BusyError{Path: d.path, Holders: d.hiddenUsers()}
+	return nil, userGrace, &ublk.BusyError{Path: d.path, Holders: d.hiddenUsers()}
 }
 
 // hiddenUsers names the users that an inquiry has found, as far as that is possible. The caller holds mu.
@@ -111,13 +111,13 @@ func (t *Tracker) HiddenUsers(id int) []ublk.Holder {
 	return nil
 }
 
-func inDoubt(path string, why error) error {
+func assumedOpen(path string, why error) error {
 	return fmt.Errorf("%s counts as open, because the kernel could not be asked: %w", path, why)
 }
 
 // BeginHelper says that another helper of the daemon is about to open a disk. No inquiry begins until done is called,
 // because it would take the helper for a user. ended is closed when the inquiry that runs now has closed the disk.
-func (t *Tracker) Helping(id int) (ended <-chan struct{}, done func()) {
+func (t *Tracker) BeginHelper(id int) (ended <-chan struct{}, done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	d := t.disk(id)
@@ -134,7 +134,7 @@ func (t *Tracker) Helping(id int) (ended <-chan struct{}, done func()) {
 		d.helpers--
 		t.ours--
 		if d.unsure && !d.hasKnownUser() {
-			t.stir()
+			t.markChanged()
 		}
 	}
 }
@@ -143,7 +143,7 @@ func (t *Tracker) Helping(id int) (ended <-chan struct{}, done func()) {
 func (t *Tracker) KnownUsers(id int) []ublk.Holder {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if d := t.look([]int{id})[id]; d != nil {
+	if d := t.refresh([]int{id})[id]; d != nil {
 		return d.knownUsers()
 	}
 	return nil

@@ -36,17 +36,17 @@ var zeroes [Size]byte
 // HashAll fills hashes with those of the blocks in data, which begin at the block first.
 func HashAll(hashes []Hash, first int64, data []byte) {
 	sum := sha256.New()
-	var place [8]byte
+	var position [8]byte
 	for i := range hashes {
 		b := data[i*Size:][:Size]
 		if bytes.Equal(b, zeroes[:]) {
 			hashes[i] = Hash{}
 			continue
 		}
-		binary.BigEndian.PutUint64(place[:], uint64(first+int64(i)))
+		binary.BigEndian.PutUint64(position[:], uint64(first+int64(i)))
 		sum.Reset()
 		sum.Write(b)
-		sum.Write(place[:])
+		sum.Write(position[:])
 		sum.Sum(hashes[i][:0])
 	}
 }

@@ -150,7 +150,7 @@ func TestBackup_RepeatedAfterKills(t *testing.T) {
 	line, kills := "backup r0 "+folder+" --keep-last 1", 0
 	for nth := 1; nth < 24; nth++ {
 		write(t, c, 0, int64(nth)*block*50, noise(byte(nth), 3*block))
-		out, err := beta.Exec(patience, "", killedAt("fsync", strconv.Itoa(nth), line)...)
+		out, err := beta.Exec(timeout, "", killedAt("fsync", strconv.Itoa(nth), line)...)
 		if check(t, err); out.Status == 128+int(unix.SIGKILL) {
 			kills++
 		} else if out.Status != 0 {

@@ -19,8 +19,8 @@ const (
 	stillBytes = mib
 )
 
-// rotLab has two disks with checksums, and a node without a disk.
-type rotLab struct {
+// corruptionLab has two disks with checksums, and a node without a disk.
+type corruptionLab struct {
 	*native.Cluster
 	t       *testing.T
 	load    native.Load
@@ -30,8 +30,8 @@ type rotLab struct {
 }
 
 // Blocks become corrupt below either of two disks, and nobody is ever given one of them.
-func TestRotBelowEitherOfTwoDisks(t *testing.T) {
-	l := &rotLab{t: t, still: noise(1, stillBytes), load: native.Load{Span: loadBytes}}
+func TestCorruptionBelowEitherOfTwoDisks(t *testing.T) {
+	l := &corruptionLab{t: t, still: noise(1, stillBytes), load: native.Load{Span: loadBytes}}
 	l.Cluster = native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 264, Checksums: true,
 		Dual: true, More: "options { quorum majority; on-no-quorum suspend-io; auto-promote no; }"})
 	alpha, beta := l.Nodes[0], l.Nodes[1]
@@ -45,17 +45,17 @@ func TestRotBelowEitherOfTwoDisks(t *testing.T) {
 	}
 
 	t.Log("An application, and backups on both nodes")
-	l.rotUnderLoad()
+	l.corruptionUnderLoad()
 	l.startLoad()
-	damaged := l.rot(alpha, 3)
+	damaged := l.corruption(alpha, 3)
 	l.expectRead(damaged[0], block)
 	l.expectRead(damaged[1]+512, 512)
 	l.expectRead(damaged[2]-512, 1024)
-	l.awaitMends(damaged)
+	l.awaitRepairs(damaged)
 	for _, n := range l.WithDisk() {
-		damaged := l.rot(n, 12) // A backup would not begin again so often.
+		damaged := l.corruption(n, 12) // A backup would not begin again so often.
 		l.expectBackup(n)
-		l.awaitMends(damaged)
+		l.awaitRepairs(damaged)
 	}
 	l.load.End(t)
 	adm(t, beta, "", "scrub r0", 0)
@@ -64,12 +64,12 @@ func TestRotBelowEitherOfTwoDisks(t *testing.T) {
 	t.Log("A reader without a disk")
 	alpha.Run("urbdadm", "secondary", r0)
 	l.promote(2)
-	damaged = append(l.rot(alpha, 2), l.rot(beta, 2)...)
+	damaged = append(l.corruption(alpha, 2), l.corruption(beta, 2)...)
 	for range 2 { // The disks take turns.
 		l.expectRead(stillAt, stillBytes)
 	}
 	adm(t, beta, "", "scrub r0", 0)
-	l.awaitMends(damaged)
+	l.awaitRepairs(damaged)
 	l.expectEqualDisks()
 	l.Nodes[2].Run("urbdadm", "secondary", r0)
 
@@ -81,13 +81,13 @@ func TestRotBelowEitherOfTwoDisks(t *testing.T) {
 		l.InSync()
 	}
 	l.startLoad()
-	damaged = append(l.rot(alpha, 2), l.rot(beta, 2)...)
+	damaged = append(l.corruption(alpha, 2), l.corruption(beta, 2)...)
 	l.crash(alpha)
 	l.startLoad()
 	l.expectRead(stillAt, stillBytes)
 	l.load.End(t)
 	adm(t, beta, "", "scrub r0", 0)
-	l.awaitMends(damaged)
+	l.awaitRepairs(damaged)
 	l.expectEqualDisks()
 
 	t.Log("A crash of the Secondary, without damage")
@@ -102,18 +102,18 @@ func TestRotBelowEitherOfTwoDisks(t *testing.T) {
 	l.expectEqualDisks()
 }
 
-func (l *rotLab) promote(i int) {
+func (l *corruptionLab) promote(i int) {
 	l.primary = i
-	lab.Eventually(l.t, patience, "a promotion", func() error { _, err := l.Nodes[i].Try("urbdadm", "primary", r0); return err })
+	lab.Eventually(l.t, timeout, "a promotion", func() error { _, err := l.Nodes[i].Try("urbdadm", "primary", r0); return err })
 }
 
-func (l *rotLab) startLoad() {
+func (l *corruptionLab) startLoad() {
 	l.load.Start(l.Nodes[l.primary], native.Minor(l.primary, 0), uint64(l.next))
 	l.load.Await(l.t)
 }
 
 // crash kills the Primary under its load, as a loss of power would, and makes it Primary again.
-func (l *rotLab) crash(n *native.Node) {
+func (l *corruptionLab) crash(n *native.Node) {
 	n.Kill()
 	check(l.t, l.load.Halt())
 	n.Shell("rm -rf /run/urbd/*")
@@ -124,25 +124,25 @@ func (l *rotLab) crash(n *native.Node) {
 }
 
 // corruption damages the next still blocks of a node, but not their neighbours.
-func (l *rotLab) rot(n *native.Node, count int) (offsets []int64) {
+func (l *corruptionLab) corruption(n *native.Node, count int) (offsets []int64) {
 	for range count {
 		l.next += 2
 		offsets = append(offsets, stillAt+l.next*block)
-		n.Rot(0, stillAt+l.next*block+777)
+		n.Corrupt(0, stillAt+l.next*block+777)
 	}
 	return offsets
 }
 
-// rotUnderLoad damages blocks that the load has written, on the disks in turn. A block that was zeroed has no checksum.
-func (l *rotLab) rotUnderLoad() {
+// corruptionUnderLoad damages blocks that the load has written, on the disks in turn. A block that was zeroed has no checksum.
+func (l *corruptionLab) corruptionUnderLoad() {
 	for i := range int64(loadBytes / block / 16) {
 		if n, at := l.Nodes[i%2], 16*i*block; !bytes.Equal(n.BlockOnDisk(0, at), make([]byte, block)) {
-			n.Rot(0, at+100)
+			n.Corrupt(0, at+100)
 		}
 	}
 }
 
-func (l *rotLab) expectRead(at int64, length int) {
+func (l *corruptionLab) expectRead(at int64, length int) {
 	l.t.Helper()
 	got := make([]byte, length)
 	use(l.t, l.Cluster, l.primary, 0, func(c *native.Client) { check(l.t, c.Do(native.Read, 0, at, got)) })
@@ -151,7 +151,7 @@ func (l *rotLab) expectRead(at int64, length int) {
 	}
 }
 
-func (l *rotLab) expectBackup(n *native.Node) {
+func (l *corruptionLab) expectBackup(n *native.Node) {
 	l.t.Helper()
 	folder := filepath.Join(l.t.TempDir(), "folder")
 	adm(l.t, n, "", "backup r0 "+folder, 0)
@@ -165,9 +165,9 @@ func (l *rotLab) expectBackup(n *native.Node) {
 	}
 }
 
-func (l *rotLab) awaitMends(offsets []int64) {
+func (l *corruptionLab) awaitRepairs(offsets []int64) {
 	l.t.Helper()
-	lab.Eventually(l.t, patience, "the repairs", func() error {
+	lab.Eventually(l.t, timeout, "the repairs", func() error {
 		for _, n := range l.WithDisk() {
 			for _, at := range offsets {
 				if !bytes.Equal(n.BlockOnDisk(0, at), l.still[at-stillAt:][:block]) {
@@ -180,11 +180,11 @@ func (l *rotLab) awaitMends(offsets []int64) {
 }
 
 // expectEqualDisks also checks that just the damaged blocks have failed their checksums.
-func (l *rotLab) expectEqualDisks() {
+func (l *corruptionLab) expectEqualDisks() {
 	l.t.Helper()
 	for _, n := range l.WithDisk() {
 		check(l.t, l.load.Holds(n.Disk(0)))
-		lab.Eventually(l.t, patience, n.Name+": its log", func() error {
+		lab.Eventually(l.t, timeout, n.Name+": its log", func() error {
 			count, err := n.Mismatches()
 			if check(l.t, err); count == 0 {
 				return errors.New("it has no mismatch")

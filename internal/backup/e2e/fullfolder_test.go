@@ -33,7 +33,7 @@ func TestRestore_RefusedUnlessEachDiskStoresItsRecord(t *testing.T) {
 		{alpha, breakFolder, "umount -l /var/lib/urbd", "this node could not store its record of the restore"},
 	} {
 		fault.node.Shell(fault.cause)
-		out, err := alpha.Exec(patience, "", "urbdadm", "restore", folder, r0, "--yes")
+		out, err := alpha.Exec(timeout, "", "urbdadm", "restore", folder, r0, "--yes")
 		check(t, err)
 		if out.Status == 0 || !strings.Contains(out.Stderr, fault.reason) || strings.Contains(out.Stderr, "warning") {
 			t.Fatalf("after %q on %s, the restore gives %+v", fault.cause, fault.node.Name, out)

@@ -9,7 +9,7 @@ import (
 )
 
 // corruption changes a block of a node's lower disk behind its daemon's back.
-func rot(t *testing.T, n *native.Node, at int64) {
+func corruption(t *testing.T, n *native.Node, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(n.Disk(0).Path, os.O_WRONLY|os.O_SYNC, 0)
 	check(t, err)
@@ -32,7 +32,7 @@ func TestBackup_HeedsWhatIsKnownOfThreeDisks(t *testing.T) {
 		t.Errorf("%d bad sectors are left after the backup: %v", n, err)
 	}
 
-	rot(t, beta, mib)
+	corruption(t, beta, mib)
 	adm(t, beta, "", "scrub r0", 1, "the majority outvotes beta")
 	adm(t, beta, "", "backup r0 "+folder, 4, "wrong blocks", "scrub r0 --repair")
 	adm(t, beta, "", "view r0 -- true", 125, "wrong blocks")
@@ -43,9 +43,9 @@ func TestBackup_HeedsWhatIsKnownOfThreeDisks(t *testing.T) {
 
 	// The record lists only the first places, and those are all beta's.
 	for i := range int64(24) {
-		rot(t, beta, 2*i*block)
+		corruption(t, beta, 2*i*block)
 	}
-	rot(t, gamma, 2*mib)
+	corruption(t, gamma, 2*mib)
 	adm(t, gamma, "", "scrub r0", 1)
 	adm(t, gamma, "", "view r0 -- true", 125, "wrong blocks")
 	adm(t, gamma, "", "scrub r0 --repair", 0)
@@ -63,14 +63,14 @@ func TestBackup_HeedsWhatIsKnownOfAPair(t *testing.T) {
 			adm(t, alpha, "", "backup r0 "+folder, 0)
 
 			// Two disks have no majority, and the folder decides.
-			rot(t, beta, block)
+			corruption(t, beta, block)
 			adm(t, beta, "", "scrub r0", 1, "none has a majority")
 			adm(t, beta, "", "backup r0 "+folder, 4, "also differs from the folder")
 			adm(t, alpha, "", "backup r0 "+folder, 0)
 
 			// No backup passes before the Secondary has noticed the cut, either.
 			beta.Cut()
-			out, err := beta.Exec(patience, "", "urbdadm", "view", r0, "--", "true")
+			out, err := beta.Exec(timeout, "", "urbdadm", "view", r0, "--", "true")
 			if check(t, err); out.Status != 125 || !strings.Contains(out.Stderr, "may be old") && !strings.Contains(out.Stderr, "do not answer") {
 				t.Fatalf("a view on a node that is cut off: %+v", out)
 			}

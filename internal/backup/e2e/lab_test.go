@@ -15,10 +15,10 @@ import (
 func TestMain(m *testing.M) { native.Main(m) }
 
 const (
-	r0       = native.Resource
-	block    = 4096
-	mib      = 1 << 20
-	patience = time.Minute
+	r0      = native.Resource
+	block   = 4096
+	mib     = 1 << 20
+	timeout = time.Minute
 )
 
 func check(t testing.TB, err error) {
@@ -70,7 +70,7 @@ func contentOf(t testing.TB, c *native.Cluster, volume int) (data []byte) {
 // adm runs urbdadm with an answer on its input, and demands an exit code and some texts.
 func adm(t testing.TB, n *native.Node, answer, line string, code int, wanted ...string) {
 	t.Helper()
-	out, err := n.Exec(patience, answer, append([]string{"urbdadm"}, strings.Fields(line)...)...)
+	out, err := n.Exec(timeout, answer, append([]string{"urbdadm"}, strings.Fields(line)...)...)
 	check(t, err)
 	isRight := out.Status == code
 	for _, text := range wanted {

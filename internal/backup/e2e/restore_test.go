@@ -156,7 +156,7 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	alpha.Kill()
 	alpha.Boot()
 	alpha.AwaitTakeOver()
-	lab.Eventually(t, patience, "the end of the restore", func() error { // strace stops it once for each thread that writes.
+	lab.Eventually(t, timeout, "the end of the restore", func() error { // strace stops it once for each thread that writes.
 		for _, pid := range alpha.Processes("restore", folder) {
 			_ = unix.Kill(pid, unix.SIGCONT) // It may have ended.
 		}
@@ -165,7 +165,7 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 		}
 		return nil
 	})
-	if restoring.Wait(patience) == 0 {
+	if restoring.Wait(timeout) == 0 {
 		t.Fatalf("the restore has succeeded without its daemon:\n%s", restoring.Log())
 	}
 	c.InSync()
@@ -198,7 +198,7 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	adm(t, alpha, "", backUp, 0, "Backups in the folder: 1")
 
 	alpha.Fails(killedAt("writev", "2", from+"r0 --yes")...)
-	lab.Eventually(t, patience, "the end of the killed client", func() error {
+	lab.Eventually(t, timeout, "the end of the killed client", func() error {
 		_, err := alpha.Try("urbdadm", "--dry-run", "restore", "--give-up", r0)
 		return err
 	})

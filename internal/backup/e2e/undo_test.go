@@ -60,7 +60,7 @@ func TestRestore_DoesNotCountLongHolesAsWritten(t *testing.T) {
 }
 
 // The last release prunes no snapshot of this tree. The Primary takes one also if ssh leads to no other node.
-func TestSnapshot_OutlastsTheRuleOfTheLastRelease(t *testing.T) {
+func TestSnapshot_OutlastsTheRetentionOfTheLastRelease(t *testing.T) {
 	c, folder, noSSH := native.New(t, native.Options{DiskMB: 16}), t.TempDir()+"/r0", t.TempDir()
 	alpha, old := c.Nodes[0], filepath.Join(native.Release(t, gotool.Upgradable[0]), "urbdadm")
 	check(t, os.WriteFile(noSSH+"/ssh", []byte("#!/bin/sh\nexit 255\n"), 0o755))

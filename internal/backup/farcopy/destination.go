@@ -10,21 +10,21 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
 // DestinationDir is the folder of the saved destinations.
-var HomeDir = kept.Place.Folder(folders.VarLib)
+var DestinationDir = statefile.Destination.Folder(folders.VarLib)
 
-var homeFile = stored.Kind{IsIndented: true, IsPrivate: true, Next: "Remove it, and name the destination again with 'urbdadm snapshot --to' or 'urbdadm backup --every'"}
+var destinationFile = stored.Kind{IsIndented: true, IsPrivate: true, Next: "Remove it, and name the destination again with 'urbdadm snapshot --to' or 'urbdadm backup --every'"}
 
 // A SavedDestination is the destination that the name of a resource stands for in commands.
-type Home struct {
-	Place string `json:"place"`        // As on the command line. A folder has its host, so that every node finds it.
-	ID    string `json:"id,omitempty"` // The destination's ID, by which every node detects that it has vanished.
-	Keys  *Keys  `json:"keys,omitempty"`
-	Turn  int64  `json:"turn,omitzero"` // It grows with each change of Location, so that a node which has missed a change does not undo it.
+type SavedDestination struct {
+	Location string `json:"place"`        // As on the command line. A folder has its host, so that every node finds it.
+	ID       string `json:"id,omitempty"` // The destination's ID, by which every node detects that it has vanished.
+	Keys     *Keys  `json:"keys,omitempty"`
+	Version  int64  `json:"turn,omitzero"` // It grows with each change of Location, so that a node which has missed a change does not undo it.
 
 	Earlier map[string]*Keys `json:"earlier,omitempty"` // The keys of the repositories that were used before, by their locations.
 	Damaged []string         `json:"damaged,omitempty"` // These snapshots were corrupt when this node last listed the destination.
@@ -42,12 +42,12 @@ type Keys struct {
 }
 
 // savedDestinations returns the readable ones of this node, by the paths of their files.
-func homes() map[string]*Home {
-	all := map[string]*Home{}
-	files, _ := os.ReadDir(HomeDir) // Only root can read it, and it may not exist.
+func savedDestinations() map[string]*SavedDestination {
+	all := map[string]*SavedDestination{}
+	files, _ := os.ReadDir(DestinationDir) // Only root can read it, and it may not exist.
 	for _, f := range files {
-		path, h := filepath.Join(HomeDir, f.Name()), &Home{}
-		if _, fits := kept.Place.Parse(f.Name()); fits && homeFile.Read(path, h) == nil {
+		path, h := filepath.Join(DestinationDir, f.Name()), &SavedDestination{}
+		if _, fits := statefile.Destination.Parse(f.Name()); fits && destinationFile.Read(path, h) == nil {
 			all[path] = h
 		}
 	}
@@ -55,21 +55,21 @@ func homes() map[string]*Home {
 }
 
 // KeysOf returns the keys with which a resource of this node uses or has used a destination, or nil.
-func KeysOf(place string) (earlier *Keys) {
-	for _, h := range homes() {
-		if h.Place == place {
+func KeysOf(destination string) (earlier *Keys) {
+	for _, h := range savedDestinations() {
+		if h.Location == destination {
 			return h.Keys
 		}
-		earlier = cmp.Or(earlier, h.Earlier[place])
+		earlier = cmp.Or(earlier, h.Earlier[destination])
 	}
 	return earlier
 }
 
 // ResourceAt returns a resource of this node that has the given saved destination, or "".
-func ResourceAt(place string) string {
-	all := homes()
+func ResourceAt(destination string) string {
+	all := savedDestinations()
 	for _, path := range slices.Sorted(maps.Keys(all)) {
-		if f, _ := kept.Place.Parse(path); all[path].Place == place {
+		if f, _ := statefile.Destination.Parse(path); all[path].Location == destination {
 			return f.Resource
 		}
 	}
@@ -78,7 +78,7 @@ func ResourceAt(place string) string {
 
 // NoteDamage records which snapshots are corrupt, in each saved destination that has the given ID.
 func NoteDamage(id string, snapshots []string) (err error) {
-	for path, h := range homes() {
+	for path, h := range savedDestinations() {
 		if h.ID == id && !slices.Equal(h.Damaged, snapshots) {
 			h.Damaged = snapshots
 			err = errors.Join(err, h.write(path))
@@ -88,23 +88,23 @@ func NoteDamage(id string, snapshots []string) (err error) {
 }
 
 // DestinationOf returns the destination of a resource's schedule, or else the one saved for its snapshots, or nil.
-func HomeOf(resource string) (h *Home, isRepeated bool, _ error) {
-	h, err := ReadHome(resource)
-	b := Look(resource)
+func DestinationOf(resource string) (h *SavedDestination, isRepeated bool, _ error) {
+	h, err := ReadDestination(resource)
+	b := Read(resource)
 	if b == nil {
 		return h, false, err
 	}
-	scheduled := &Home{Place: b.Folder, ID: b.FolderID}
-	if h != nil && h.Place == b.Folder {
+	scheduled := &SavedDestination{Location: b.Folder, ID: b.FolderID}
+	if h != nil && h.Location == b.Folder {
 		scheduled.Keys = h.Keys
 	}
 	return scheduled, true, b.Unreadable
 }
 
 // ReadDestination returns what WriteDestination has stored, or nil.
-func ReadHome(resource string) (*Home, error) {
-	h := &Home{}
-	if err := homeFile.Read(kept.Place.In(HomeDir, resource), h); errors.Is(err, fs.ErrNotExist) {
+func ReadDestination(resource string) (*SavedDestination, error) {
+	h := &SavedDestination{}
+	if err := destinationFile.Read(statefile.Destination.In(DestinationDir, resource), h); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
@@ -114,25 +114,25 @@ func ReadHome(resource string) (*Home, error) {
 
 // WriteDestination saves the destination of a resource on this node. It keeps the keys of earlier destinations, because
 // they may be the last copy.
-func WriteHome(resource string, h *Home) error {
-	next := &Home{Place: h.Place, ID: h.ID, Keys: h.Keys, Turn: h.Turn, Earlier: map[string]*Keys{}}
+func WriteDestination(resource string, h *SavedDestination) error {
+	next := &SavedDestination{Location: h.Location, ID: h.ID, Keys: h.Keys, Version: h.Version, Earlier: map[string]*Keys{}}
 	maps.Copy(next.Earlier, h.Earlier)
-	if old, _ := ReadHome(resource); old != nil { // A damaged file is replaced.
+	if old, _ := ReadDestination(resource); old != nil { // A damaged file is replaced.
 		if maps.Copy(next.Earlier, old.Earlier); old.Keys != nil {
-			next.Earlier[old.Place] = old.Keys
+			next.Earlier[old.Location] = old.Keys
 		}
-		if next.Turn = max(h.Turn, old.Turn); old.ID == h.ID {
+		if next.Version = max(h.Version, old.Version); old.ID == h.ID {
 			next.Damaged = old.Damaged
 		}
 	}
-	delete(next.Earlier, h.Place)
-	return next.write(kept.Place.In(HomeDir, resource))
+	delete(next.Earlier, h.Location)
+	return next.write(statefile.Destination.In(DestinationDir, resource))
 }
 
-func (h *Home) write(path string) error {
-	text, err := homeFile.Encode(h)
-	if err != nil || homeFile.Has(path, text) {
+func (h *SavedDestination) write(path string) error {
+	text, err := destinationFile.Encode(h)
+	if err != nil || destinationFile.Has(path, text) {
 		return err
 	}
-	return homeFile.WriteBytes(path, text)
+	return destinationFile.WriteBytes(path, text)
 }

@@ -19,22 +19,22 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
 // Dir has the schedules, and RunDir has the statuses. Only tests change them.
 var (
 	Dir    = folders.Etc
-	RunDir = kept.BackupStatus.Folder(folders.Run)
+	RunDir = statefile.BackupStatus.Folder(folders.Run)
 )
 
 // Path returns where the schedule of a resource is.
-func Path(resource string) string { return kept.Schedule.Path(Dir, resource) }
+func Path(resource string) string { return statefile.Schedule.Path(Dir, resource) }
 
-func statusPath(resource string) string { return kept.BackupStatus.In(RunDir, resource) }
+func statusPath(resource string) string { return statefile.BackupStatus.In(RunDir, resource) }
 
 var (
 	scheduleFile = stored.Kind{IsIndented: true, Next: "Repeat 'urbdadm backup' with --every and all its other options"}
@@ -94,7 +94,7 @@ func (s *Schedule) Period() time.Duration { return time.Duration(s.Seconds) * ti
 
 // MaxAge is the age at which the newest backup is overdue. It exceeds the period, because a backup is dated when it
 // begins and completes some time later.
-func (s *Schedule) Patience() time.Duration { return s.Period() + max(s.Period()/2, 5*time.Minute) }
+func (s *Schedule) MaxAge() time.Duration { return s.Period() + max(s.Period()/2, 5*time.Minute) }
 
 // Command returns the command that sets the schedule up, for a shell.
 func (s *Schedule) Command(resource string) string {
@@ -125,15 +125,15 @@ func (s *Schedule) Check() error {
 
 // Status is what the backup unit of a node reports. Its dates are by this node's clock.
 type Status struct {
-	At      time.Duration `json:"at"`               // When it was written, by servicefile.Now.
-	Written time.Time     `json:"written,omitzero"` // The date of that instant. 0.4 does not write it.
-	Folder  string        `json:"folder"`           // That of the schedule.
-	Since   time.Time     `json:"since"`            // When this node began to follow the schedule, in this boot.
-	Looked  time.Time     `json:"looked,omitzero"`  // When the poll began that the remaining fields come from.
+	At       time.Duration `json:"at"`               // When it was written, by servicefile.Now.
+	Written  time.Time     `json:"written,omitzero"` // The date of that instant. 0.4 does not write it.
+	Folder   string        `json:"folder"`           // That of the schedule.
+	Since    time.Time     `json:"since"`            // When this node began to follow the schedule, in this boot.
+	PolledAt time.Time     `json:"looked,omitzero"`  // When the poll began that the remaining fields come from.
 
 	// Number is that of the newest backup which is of this resource's data and has been verified. It has all writes up
 	// to Newest. Both are zero if no such backup is known.
-	State  int64     `json:"state,omitempty"`
+	Number int64     `json:"state,omitempty"`
 	Newest time.Time `json:"newest,omitzero"`
 	Sender string    `json:"sender,omitempty"` // The node that has sent last.
 
@@ -152,7 +152,7 @@ type Status struct {
 
 // Shifted returns the status for a clock that has been set forward by some time.
 func (s Status) Shifted(by time.Duration) Status {
-	for _, date := range []*time.Time{&s.Since, &s.Looked, &s.Newest} {
+	for _, date := range []*time.Time{&s.Since, &s.PolledAt, &s.Newest} {
 		if !date.IsZero() {
 			*date = date.Add(by)
 		}
@@ -171,11 +171,11 @@ type Backup struct {
 	Schedule
 	Unreadable error // Why the schedule cannot be used, or nil.
 	Status     Status
-	IsAtWork   bool // The unit runs. Otherwise Status is the last one that it has written, or empty.
+	IsRunning  bool // The unit runs. Otherwise Status is the last one that it has written, or empty.
 }
 
 // Read returns the schedule and the status of a resource, or nil if it has no schedule on this node.
-func Look(resource string) *Backup {
+func Read(resource string) *Backup {
 	b := &Backup{}
 	if b.Unreadable = scheduleFile.Read(Path(resource), &b.Schedule); errors.Is(b.Unreadable, fs.ErrNotExist) {
 		return nil
@@ -191,7 +191,7 @@ func Look(resource string) *Backup {
 		if shift := time.Since(status.Written) - age; !status.Written.IsZero() && shift.Abs() >= time.Second { // The clock has been set since.
 			status = status.Shifted(shift.Round(time.Second))
 		}
-		b.Status, b.IsAtWork = status, age < statusLifetime
+		b.Status, b.IsRunning = status, age < statusLifetime
 	}
 	return b
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -17,29 +17,29 @@ var InventoryKind = stored.Kind{Next: "Remove it. The next listing of the reposi
 
 // An InventoryFile has an inventory for each destination. The type Inventory includes Findings.
 type InventoryFile[Inventory any] struct {
-	Places map[string]Inventory `json:"places"`
+	Destinations map[string]Inventory `json:"places"`
 }
 
 // Findings say what was wrong with a repository when this node last listed it.
 type Findings struct {
 	Vanished   []string `json:"vanished,omitempty"`   // These backups are gone, and urbd has not removed them.
 	Unreadable string   `json:"unreadable,omitempty"` // It names the snapshot files that restic cannot load.
-	Doubt      string   `json:"doubt,omitempty"`      // The corruption for which the repository refuses new backups.
+	Corruption string   `json:"doubt,omitempty"`      // The corruption for which the repository refuses new backups.
 	OpenError  string   `json:"open-error,omitempty"` // Why the keys of this node do not open the repository, although the store answers.
 }
 
 // ReadFindings returns the findings for each place of a resource.
 func ReadFindings(resource string) (map[string]Findings, error) {
 	var file InventoryFile[Findings]
-	if err := InventoryKind.ReadPart(kept.Inventory.Path(folders.VarLib, resource), &file); err != nil {
+	if err := InventoryKind.ReadPart(statefile.Inventory.Path(folders.VarLib, resource), &file); err != nil {
 		return nil, err
 	}
-	return file.Places, nil
+	return file.Destinations, nil
 }
 
 // LastInventory returns when this node last listed a repository of a resource, or the zero time.
 func LastInventory(resource string) time.Time {
-	info, err := os.Stat(kept.Inventory.Path(folders.VarLib, resource))
+	info, err := os.Stat(statefile.Inventory.Path(folders.VarLib, resource))
 	if err != nil {
 		return time.Time{}
 	}

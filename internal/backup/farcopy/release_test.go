@@ -11,7 +11,7 @@ func TestStoredBy04(t *testing.T) {
 	defer func(dir, runDir string) { Dir, RunDir = dir, runDir }(Dir, RunDir)
 	Dir, RunDir = "testdata/0.4/etc", "testdata/0.4/run"
 	want := &Schedule{Folder: "far:/srv/backup", Seconds: 30, Options: map[string]string{"keep-last": "5", "keep-daily": "7", "scratch-limit": "500M"}}
-	b := Look("demo")
+	b := Read("demo")
 	if b == nil || b.Unreadable != nil || !b.Equal(want) {
 		t.Fatalf("the schedule is read as %+v", b)
 	}
@@ -28,7 +28,7 @@ func TestHostThatIsCalledRestic(t *testing.T) {
 		if err := Write("demo", &Schedule{Folder: "restic:/srv/backup", Seconds: 30, IsRestic: isRestic}); err != nil {
 			t.Fatal(err)
 		}
-		if b := Look("demo"); b.Folder != want {
+		if b := Read("demo"); b.Folder != want {
 			t.Errorf("the schedule is read as %+v", b)
 		}
 	}

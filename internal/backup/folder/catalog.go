@@ -39,8 +39,8 @@ const (
 )
 
 var (
-	layerName = pattern.Lazy(`^[0-9]{1,19}-[0-9]{1,5}$`)
-	stateName = pattern.Lazy(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]+$`)
+	layerName  = pattern.Lazy(`^[0-9]{1,19}-[0-9]{1,5}$`)
+	backupName = pattern.Lazy(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]+$`)
 )
 
 var catalogKind = stored.Kind{Limit: MaxCatalog, Next: "Nothing was removed. 'urbdadm backup --repair RESOURCE FOLDER' makes that file again from the backups"}
@@ -55,16 +55,16 @@ func hashesPath(name string) string { return layersDir + "/" + name + ".hashes" 
 
 // catalog is the folder's table of contents. It is replaced as a whole.
 type catalog struct {
-	Format   int        `json:"format"`
-	ID       string     `json:"id"` // It names the folder to the daemons, as view.Options.Follower.
-	Resource string     `json:"resource"`
-	Keep     model.Keep `json:"keep"`
+	Format    int             `json:"format"`
+	ID        string          `json:"id"` // It names the folder to the daemons, as view.Options.Follower.
+	Resource  string          `json:"resource"`
+	Retention model.Retention `json:"keep"`
 
-	States     []model.State `json:"states"` // The oldest is first.
-	Layers     []layer       `json:"layers"` // A layer stands behind its parent.
-	Unfinished []unfinished  `json:"unfinished,omitempty"`
-	Merging    string        `json:"merging,omitempty"` // The layer that may have got a part of its child's blocks.
-	LastLayer  int64         `json:"lastLayer"`         // The highest number in the name of a layer so far.
+	Backups    []model.Backup `json:"states"` // The oldest is first.
+	Layers     []layer        `json:"layers"` // A layer stands behind its parent.
+	Unfinished []unfinished   `json:"unfinished,omitempty"`
+	Merging    string         `json:"merging,omitempty"` // The layer that may have got a part of its child's blocks.
+	LastLayer  int64          `json:"lastLayer"`         // The highest number in the name of a layer so far.
 
 	IsTrusted bool     `json:"trusted,omitempty"` // The catalog has been checked against the files, and has had a checksum ever since.
 	ReadBack  readBack `json:"readBack,omitzero"` // It is zero in a catalog of 0.4.
@@ -86,10 +86,10 @@ type layer struct {
 
 // unfinished is the checkpoint of an interrupted first backup of a volume.
 type unfinished struct {
-	Volume int        `json:"volume"`
-	Layer  string     `json:"layer"`
-	Blocks int64      `json:"blocks"` // The layer has the blocks below this one, though not all of the same instant.
-	Sum    block.Hash `json:"sum"`
+	Volume   int        `json:"volume"`
+	Layer    string     `json:"layer"`
+	Blocks   int64      `json:"blocks"` // The layer has the blocks below this one, though not all of the same instant.
+	Checksum block.Hash `json:"sum"`
 }
 
 // stampOf returns a text that differs after any write to the files of a layer.
@@ -172,7 +172,7 @@ func refuseCatalog(why error) error {
 // retryWhileReplaced retries the read of a file that a sender on another client of a network share may be replacing.
 // NFS then invalidates the open file. FUSE may give it the size and the cached pages of the new file, so that it looks
 // corrupt, or may not find it.
-func whileReplaced(read func() error) error {
+func retryWhileReplaced(read func() error) error {
 	const tries = 6
 	err := read()
 	for try := 1; try < tries && (isGone(err) || errors.Is(err, model.ErrDamaged)); try++ {
@@ -184,7 +184,7 @@ func whileReplaced(read func() error) error {
 // readCatalog reads the catalog and the marker files.
 func readCatalog(dir *confined.Dir) (*catalog, error) {
 	var c *catalog
-	err := whileReplaced(func() error {
+	err := retryWhileReplaced(func() error {
 		c = &catalog{}
 		return readStored(dir, catalogKind, catalogFile, c)
 	})
@@ -199,7 +199,7 @@ func readCatalog(dir *confined.Dir) (*catalog, error) {
 	if err := c.check(); err != nil {
 		return nil, refuseCatalog(err)
 	}
-	return c, c.readNotes(dir)
+	return c, c.readMarkers(dir)
 }
 
 // check verifies that the layers form chains, and that every layer which is referred to is listed.
@@ -234,15 +234,15 @@ func (c *catalog) check() error {
 			return fmt.Errorf("a first copy cannot have %d blocks", u.Blocks)
 		}
 	}
-	for i := range c.States {
-		if err := c.States[i].Check(); err != nil {
+	for i := range c.Backups {
+		if err := c.Backups[i].Check(); err != nil {
 			return err
 		}
-		if i > 0 && c.States[i].Number <= c.States[i-1].Number {
-			return fmt.Errorf("the backup %d is out of order", c.States[i].Number)
+		if i > 0 && c.Backups[i].Number <= c.Backups[i-1].Number {
+			return fmt.Errorf("the backup %d is out of order", c.Backups[i].Number)
 		}
 	}
-	return c.Keep.Check()
+	return c.Retention.Check()
 }
 
 // layerNumber returns the first number in the name of a layer.
@@ -271,11 +271,11 @@ func (c *catalog) write(dir *confined.Dir) error {
 	return dir.Sync(".")
 }
 
-func (c *catalog) newest() *model.State {
-	if len(c.States) == 0 {
+func (c *catalog) newest() *model.Backup {
+	if len(c.Backups) == 0 {
 		return nil
 	}
-	return &c.States[len(c.States)-1]
+	return &c.Backups[len(c.Backups)-1]
 }
 
 func find[T any](list []T, is func(T) bool) *T {
@@ -318,7 +318,7 @@ func (c *catalog) dropLayer(name string) {
 // usedLayers returns the layers that are the top of a backup's volume or of a first backup.
 func (c *catalog) usedLayers() map[string]bool {
 	used := map[string]bool{}
-	for _, s := range c.States {
+	for _, s := range c.Backups {
 		for _, v := range s.Volumes {
 			used[v.Layer] = true
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // longestChain limits a chain, so that images whose backing files form a cycle cannot make a reader loop.
-const longestChain = 2 * model.MaxStates
+const longestChain = 2 * model.MaxBackups
 
 // A chain is the layers of one volume of a backup, from the top to the base.
 type chain []*layerFiles
@@ -152,6 +152,6 @@ func (p *piece) read(data []byte, hashes []block.Hash) error {
 }
 
 // mismatch returns the error for a block of the piece that does not match its hash.
-func (p *piece) misfit(number int64) error {
+func (p *piece) mismatch(number int64) error {
 	return damaged("the block at byte %d, which is in %s, does not match its hash", number*block.Size, imagePath(p.layer.Name))
 }

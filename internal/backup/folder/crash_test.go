@@ -57,14 +57,14 @@ func openDir(path string) *confined.Dir {
 }
 
 // store adds a backup as a sender does. If stopAt is not 0, the sender goes away before that block.
-func store(dir *confined.Dir, c content, at time.Time, keep model.Keep, stopAt int64) (err error) {
+func store(dir *confined.Dir, c content, at time.Time, keep model.Retention, stopAt int64) (err error) {
 	w, err := NewWriter(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	err = errors.Join(w.Verify(context.Background(), noProgress),
-		w.Begin(context.Background(), model.Request{Keep: &keep, Resource: "r0", Time: at, Volumes: []model.Volume{{Size: c.size}}}, noProgress))
+		w.Begin(context.Background(), model.Request{Retention: &keep, Resource: "r0", Time: at, Volumes: []model.Volume{{Size: c.size}}}, noProgress))
 	if _, begun := w.BeginVolume(); err != nil || begun != nil {
 		return errors.Join(err, begun)
 	}
@@ -114,7 +114,7 @@ func readVisible(dir *confined.Dir, name string) (c content, _ error) {
 	}
 	defer layers.close()
 	c = content{image.Size, map[int64]byte{}}
-	g := &gatherer{pile: pile{room: make([]byte, block.PerBatch*block.Size)}, take: func(b *block.Batch) error {
+	g := &gatherer{hashQueue: hashQueue{room: make([]byte, block.PerBatch*block.Size)}, take: func(b *block.Batch) error {
 		return b.Each(func(r block.Run, data []byte, _ []block.Hash) error {
 			for i := range r.Count {
 				c.blocks[r.First+i] = data[i*block.Size]
@@ -147,7 +147,7 @@ func checkWhole(path string, made map[time.Time]content, promised time.Time, wit
 	dir := openDir(path)
 	defer dir.Close()
 	names, err := dir.List(".")
-	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !stateName().MatchString(name) }) {
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !backupName().MatchString(name) }) {
 		at, _ := time.Parse("2006-01-02T150405Z", name[:18])
 		got, err := readVisible(dir, name)
 		if err != nil || got.size != made[at].size || !maps.Equal(got.blocks, made[at].blocks) {
@@ -166,10 +166,10 @@ func checkWhole(path string, made map[time.Time]content, promised time.Time, wit
 	if err != nil {
 		return err
 	}
-	if !promised.IsZero() && (len(l.States) == 0 || l.States[len(l.States)-1].Time.Before(promised)) {
+	if !promised.IsZero() && (len(l.Backups) == 0 || l.Backups[len(l.Backups)-1].Time.Before(promised)) {
 		return fmt.Errorf("the state of %v is lost", promised)
 	}
-	for _, s := range l.States {
+	for _, s := range l.Backups {
 		r, err := NewReader(dir, s.Name())
 		if err != nil {
 			return err
@@ -185,7 +185,7 @@ func checkWhole(path string, made map[time.Time]content, promised time.Time, wit
 func checkGoesOn(path string, made map[time.Time]content, at time.Time, withQEMU bool) error {
 	dir := openDir(path)
 	defer dir.Close()
-	if err := store(dir, made[at], at, model.Keep{Last: 1}, 0); err != nil {
+	if err := store(dir, made[at], at, model.Retention{Last: 1}, 0); err != nil {
 		return fmt.Errorf("the next backup: %w", err)
 	}
 	files, _ := filepath.Glob(path + "/*/*")
@@ -220,14 +220,14 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 	shrunk.size = 1 << 30
 	life := []struct {
 		content content
-		keep    model.Keep
+		keep    model.Retention
 		stopAt  int64
 	}{
-		{first, model.Keep{Last: 9}, 33},
-		{first.with(2, 31, 1), model.Keep{Last: 9}, 0},                // The first backup goes on, and a part of it has changed.
-		{first.with(3, 63, 2).with(0, 30, 1), model.Keep{Last: 9}, 0}, // This backup is merged into the base.
-		{grown, model.Keep{Last: 2}, 0},
-		{shrunk, model.Keep{Last: 1}, 0},
+		{first, model.Retention{Last: 9}, 33},
+		{first.with(2, 31, 1), model.Retention{Last: 9}, 0},                // The first backup goes on, and a part of it has changed.
+		{first.with(3, 63, 2).with(0, 30, 1), model.Retention{Last: 9}, 0}, // This backup is merged into the base.
+		{grown, model.Retention{Last: 2}, 0},
+		{shrunk, model.Retention{Last: 1}, 0},
 	}
 	work, start := memoryDir(t), time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)
 	dir := openDir(work + "/life")
@@ -290,22 +290,22 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 
 // A far copy makes backups for years, and must keep a bounded number that reach back as far as the retention policy says.
 func TestKeep(t *testing.T) {
-	keep := model.Keep{Last: 2, Hourly: 2, Daily: 3, Weekly: 2, Monthly: 2}
-	var states []model.State
+	keep := model.Retention{Last: 2, Hourly: 2, Daily: 3, Weekly: 2, Monthly: 2}
+	var backups []model.Backup
 	end := time.Date(2027, 3, 10, 12, 10, 0, 0, time.UTC) // It is a Wednesday.
 	for at, number := end.AddDate(0, -2, 0), int64(1); !at.After(end); at, number = at.Add(5*time.Minute), number+1 {
-		states = append(states, model.State{Number: number, Time: at})
-		kept := keep.Kept(states)
-		states = slices.DeleteFunc(states, func(s model.State) bool { return !kept[s.Number] })
+		backups = append(backups, model.Backup{Number: number, Time: at})
+		kept := keep.Kept(backups)
+		backups = slices.DeleteFunc(backups, func(s model.Backup) bool { return !kept[s.Number] })
 	}
 	var got []string
-	for _, s := range states {
+	for _, s := range backups {
 		got = append(got, s.Time.Format("01-02 15:04"))
 	}
 	if want := []string{"02-28 23:55", "03-07 23:55", "03-08 23:55", "03-09 23:55", "03-10 11:55", "03-10 12:05", "03-10 12:10"}; !slices.Equal(got, want) {
 		t.Errorf("these states are kept: %v, want %v", got, want)
 	}
-	if kept := (model.Keep{}).Kept(states); len(kept) != 1 || !kept[states[len(states)-1].Number] {
+	if kept := (model.Retention{}).Kept(backups); len(kept) != 1 || !kept[backups[len(backups)-1].Number] {
 		t.Errorf("a rule of zeroes keeps %v", kept)
 	}
 }
@@ -320,7 +320,7 @@ func TestLongestChain(t *testing.T) {
 		t.Fatal(err)
 	}
 	top := ""
-	for i := range int64(model.MaxStates) {
+	for i := range int64(model.MaxBackups) {
 		c.blocks[i%256] = byte(i%255 + 1)
 		l, err := createLayer(dir, fmt.Sprintf("%d-0", i), top, c.size)
 		if err != nil {
@@ -332,7 +332,7 @@ func TestLongestChain(t *testing.T) {
 		}
 		top = l.Name
 	}
-	s := &model.State{Time: at, Volumes: []model.Volume{{Size: c.size, Layer: top}}}
+	s := &model.Backup{Time: at, Volumes: []model.Volume{{Size: c.size, Layer: top}}}
 	if err := errors.Join(new(catalog).publish(dir, s, nil), qemuCompares(path+"/"+s.Name()+"/volume0.qcow2", c)); err != nil {
 		t.Error(err)
 	}

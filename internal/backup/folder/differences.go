@@ -41,21 +41,21 @@ func (r *Reader) HashesOf(ctx context.Context, volume int, runs []block.Run, dig
 
 // verifiedRuns lists blocks whose tables and hashes are known to be intact, because those hashes add up to the
 // difference between the checksums of two backups.
-type proof struct {
+type verifiedRuns struct {
 	layers chain
 	runs   []block.Run // They ascend, and do not touch.
 }
 
-func (p proof) covers(run block.Run) bool {
+func (p verifiedRuns) covers(run block.Run) bool {
 	i, _ := slices.BinarySearchFunc(p.runs, run.End(), func(r block.Run, end int64) int { return cmp.Compare(r.End(), end) })
 	return i < len(p.runs) && p.runs[i].First <= run.First
 }
 
 // withVerifiedRuns calls do with the layers of a volume, if all the runs lie within its verified runs.
-func (r *Reader) withProof(volume int, runs []block.Run, do func(chain) error) (isProven bool, _ error) {
+func (r *Reader) withVerifiedRuns(volume int, runs []block.Run, do func(chain) error) (isProven bool, _ error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.proofs[volume]
+	p := r.verified[volume]
 	if slices.ContainsFunc(runs, func(run block.Run) bool { return !p.covers(run) }) {
 		return false, nil
 	}
@@ -71,12 +71,12 @@ func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, fou
 		return err
 	}
 	defer other.Close()
-	ours, theirs := r.state.Volume(volume), other.state.Volume(volume)
+	ours, theirs := r.backup.Volume(volume), other.backup.Volume(volume)
 	if ours == nil || theirs == nil {
-		return fmt.Errorf("the backups %s and %s do not both have volume %d", base, r.state.Name(), volume)
+		return fmt.Errorf("the backups %s and %s do not both have volume %d", base, r.backup.Name(), volume)
 	}
 	var chains [2]chain
-	err = whileUnsettled(r.dir, func(*catalog) (err error) {
+	err = retryWhileChanging(r.dir, func(*catalog) (err error) {
 		if chains[0], err = openChain(r.dir, ours.Layer); err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, fou
 	}
 	defer chains[1].close()
 
-	proven, sum := proof{layers: chains[0]}, ours.Sum
+	proven, sum := verifiedRuns{layers: chains[0]}, ours.Checksum
 	err = eachDifference(ctx, chains[0], chains[1], func(number int64, a, b block.Hash) error {
 		if sum.Toggle(a, b); number >= block.Count(ours.Size) {
 			return nil
@@ -101,8 +101,8 @@ func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, fou
 		}
 		return found(run)
 	})
-	if err == nil && sum != theirs.Sum {
-		err = damaged("volume %d: the layers between %s and %s do not have the blocks that were stored", volume, r.state.Name(), other.state.Name())
+	if err == nil && sum != theirs.Checksum {
+		err = damaged("volume %d: the layers between %s and %s do not have the blocks that were stored", volume, r.backup.Name(), other.backup.Name())
 	}
 	if err != nil {
 		proven.layers.close()
@@ -110,8 +110,8 @@ func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, fou
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.proofs[volume].layers.close()
-	r.proofs[volume] = proven
+	r.verified[volume].layers.close()
+	r.verified[volume] = proven
 	return nil
 }
 
@@ -134,7 +134,7 @@ func eachDifference(ctx context.Context, a, b chain, found func(number int64, in
 		return err
 	}
 	err := apart(a, b).walk(0, block.MaxVolume/block.Size, func(p piece) error {
-		if runs, blocks = append(runs, block.Run{First: p.First, Count: p.Count}), blocks+p.Count; blocks < mostAhead {
+		if runs, blocks = append(runs, block.Run{First: p.First, Count: p.Count}), blocks+p.Count; blocks < maxPrefetch {
 			return nil
 		}
 		return compare()

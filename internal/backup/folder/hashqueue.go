@@ -5,17 +5,19 @@ import (
 )
 
 // A hashQueue collects pieces as they are read, so that they can be hashed as one batch on several CPUs.
-type pile struct {
+type hashQueue struct {
 	block.Batch
 	room   []byte // The batch's data are the start of it. It has block.PerBatch blocks.
 	pieces []piece
 	stored []block.Hash
 }
 
-func (p *pile) hasRoomFor(next piece) bool { return len(p.stored)+int(next.Count) <= block.PerBatch }
+func (p *hashQueue) hasRoomFor(next piece) bool {
+	return len(p.stored)+int(next.Count) <= block.PerBatch
+}
 
 // add returns where the caller has to put the data of a piece, and its stored hashes.
-func (p *pile) add(next piece) (data []byte, stored []block.Hash) {
+func (p *hashQueue) add(next piece) (data []byte, stored []block.Hash) {
 	at := len(p.stored)
 	p.pieces, p.stored = append(p.pieces, next), append(p.stored, make([]block.Hash, next.Count)...)
 	p.Runs, p.Data = block.Append(p.Runs, next.Run), p.room[:len(p.stored)*block.Size]
@@ -24,7 +26,7 @@ func (p *pile) add(next piece) (data []byte, stored []block.Hash) {
 
 // check hashes the batch, and calls mismatch for each block that does not match its stored hash, until mismatch returns
 // an error.
-func (p *pile) check(misfit func(in *piece, number int64) error) error {
+func (p *hashQueue) check(mismatch func(in *piece, number int64) error) error {
 	p.Hash()
 	at := 0
 	for i := range p.pieces {
@@ -33,7 +35,7 @@ func (p *pile) check(misfit func(in *piece, number int64) error) error {
 			if p.Hashes[at] == p.stored[at] {
 				continue
 			}
-			if err := misfit(in, number); err != nil {
+			if err := mismatch(in, number); err != nil {
 				return err
 			}
 		}
@@ -41,6 +43,6 @@ func (p *pile) check(misfit func(in *piece, number int64) error) error {
 	return nil
 }
 
-func (p *pile) empty() {
+func (p *hashQueue) empty() {
 	p.Runs, p.Data, p.pieces, p.stored = p.Runs[:0], nil, p.pieces[:0], p.stored[:0]
 }

@@ -31,13 +31,13 @@ var recordKind = stored.Kind{Limit: 1 << 20, Next: "The volumes of that backup d
 // catalog.
 type record struct {
 	Folder      string            `json:"folder"`
-	Keep        model.Keep        `json:"keep"`
-	State       model.State       `json:"state"`
+	Retention   model.Retention   `json:"keep"`
+	Backup      model.Backup      `json:"state"`
 	Attachments map[string][]byte `json:"attachments,omitempty"`
 }
 
 // dirOf returns the folder that has the heads of a backup.
-func dirOf(dir *confined.Dir, s *model.State) string {
+func dirOf(dir *confined.Dir, s *model.Backup) string {
 	if s.Renamed != "" && dir.Lacks(s.Name()) {
 		return s.Renamed
 	}
@@ -45,7 +45,7 @@ func dirOf(dir *confined.Dir, s *model.State) string {
 }
 
 // readAttachments returns nil for a backup that 0.4 has stored.
-func readAttachments(dir *confined.Dir, s *model.State) (map[string][]byte, error) {
+func readAttachments(dir *confined.Dir, s *model.Backup) (map[string][]byte, error) {
 	var r record
 	path := dirOf(dir, s) + "/" + recordFile
 	switch err := readStored(dir, recordKind, path, &r); {
@@ -53,16 +53,16 @@ func readAttachments(dir *confined.Dir, s *model.State) (map[string][]byte, erro
 		return nil, nil
 	case err != nil:
 		return nil, asDamage(path, err)
-	case r.State.Name() != s.Name():
+	case r.Backup.Name() != s.Name():
 		return nil, damaged("%s is that of another backup", path)
 	}
 	return r.Attachments, nil
 }
 
 // publish makes the folder of a backup whose layers are durable.
-func (c *catalog) publish(dir *confined.Dir, s *model.State, attachments map[string][]byte) error {
+func (c *catalog) publish(dir *confined.Dir, s *model.Backup, attachments map[string][]byte) error {
 	s.Attached = len(attachments)
-	text, err := recordKind.Encode(record{c.ID, c.Keep, model.State{Number: s.Number, Source: s.Source, Changed: s.Changed, Attached: s.Attached}, attachments})
+	text, err := recordKind.Encode(record{c.ID, c.Retention, model.Backup{Number: s.Number, Source: s.Source, Changed: s.Changed, Attached: s.Attached}, attachments})
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (h heads) close() {
 var errInUse = errors.New("the backup is in use")
 
 // lockHeads checks that the heads of a backup are unchanged, and locks them. A backup is removed only under exclusive locks.
-func lockHeads(dir *confined.Dir, s *model.State, isExclusive bool) (h heads, err error) {
+func lockHeads(dir *confined.Dir, s *model.Backup, isExclusive bool) (h heads, err error) {
 	defer func() {
 		if err != nil {
 			h.close()

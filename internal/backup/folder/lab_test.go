@@ -22,12 +22,12 @@ type lab struct {
 	path   string
 	dir    *confined.Dir
 	volume content
-	keep   model.Keep
+	keep   model.Retention
 	now    time.Time
 	made   map[time.Time]content
 }
 
-func newLab(t *testing.T, keep model.Keep) *lab {
+func newLab(t *testing.T, keep model.Retention) *lab {
 	l := &lab{T: t, path: memoryDir(t) + "/r0", volume: content{64 << 20, map[int64]byte{}}, keep: keep,
 		now: time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC), made: map[time.Time]content{}}
 	l.dir = openDir(l.path)
@@ -54,7 +54,7 @@ func (l *lab) backUp(fill byte, first, count int64) {
 	l.must(l.try(fill, first, count))
 }
 
-func (l *lab) do(o model.Order) model.Listing {
+func (l *lab) do(o model.Operation) model.Listing {
 	l.Helper()
 	out, err := Do(l.Context(), "", l.path, o, noProgress)
 	l.must(err)
@@ -69,7 +69,7 @@ func (l *lab) nameOf(number int) string {
 }
 
 // restore compares a backup with what it was made from. Wrong data end the test.
-func (l *lab) restore(s model.State) error {
+func (l *lab) restore(s model.Backup) error {
 	l.Helper()
 	r, err := NewReader(l.dir, s.Name())
 	if err != nil {
@@ -97,7 +97,7 @@ func (l *lab) restore(s model.State) error {
 func (l *lab) expect(want ...int64) {
 	l.Helper()
 	var got []int64
-	for _, s := range l.do(model.Order{}).States {
+	for _, s := range l.do(model.Operation{}).Backups {
 		if s.Damage != "" {
 			got = append(got, -s.Number)
 			continue
@@ -139,10 +139,10 @@ func (l *lab) hide() {
 	l.must(c.write(l.dir))
 }
 
-// placeOf returns the layer and the offset at which a backup has a block.
-func (l *lab) placeOf(state, number int64) (in layer, at int64) {
+// offsetOf returns the layer and the offset at which a backup has a block.
+func (l *lab) offsetOf(backup, number int64) (in layer, at int64) {
 	l.Helper()
-	layers, err := openChain(l.dir, l.catalog().state(state).Volumes[0].Layer)
+	layers, err := openChain(l.dir, l.catalog().backup(backup).Volumes[0].Layer)
 	l.must(err)
 	defer layers.close()
 	l.must(layers.walk(number, number+1, func(p piece) error {
@@ -152,9 +152,9 @@ func (l *lab) placeOf(state, number int64) (in layer, at int64) {
 	return in, at
 }
 
-func (l *lab) rot(state, number int64) {
+func (l *lab) corruption(backup, number int64) {
 	l.Helper()
-	in, at := l.placeOf(state, number)
+	in, at := l.offsetOf(backup, number)
 	l.flip(imagePath(in.Name), at+7, 1)
 	l.hide()
 }

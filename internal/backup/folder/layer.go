@@ -174,11 +174,11 @@ func (l *layerFiles) write(first int64, data []byte, hashes []block.Hash) error 
 		if err != nil {
 			return l.explain(err)
 		}
-		if place := e.At + next%qcow2.ClusterBlocks*block.Size; place != at+count*block.Size {
+		if offset := e.At + next%qcow2.ClusterBlocks*block.Size; offset != at+count*block.Size {
 			if err := l.writeAt(at, data[:count*block.Size], hashes[:count]); err != nil {
 				return err
 			}
-			data, hashes, at, count = data[count*block.Size:], hashes[count:], place, 0
+			data, hashes, at, count = data[count*block.Size:], hashes[count:], offset, 0
 		}
 		count, next = count+behind-next, behind
 	}

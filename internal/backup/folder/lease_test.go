@@ -11,7 +11,7 @@ import (
 
 func (l *lab) expectBusy(want bool) {
 	l.Helper()
-	if isBusy, err := l.do(model.Order{}).IsBusy, l.try(1, 0, 1); isBusy != want || errors.Is(err, model.ErrBusy) != want || !want && err != nil {
+	if isBusy, err := l.do(model.Operation{}).IsBusy, l.try(1, 0, 1); isBusy != want || errors.Is(err, model.ErrBusy) != want || !want && err != nil {
 		l.Fatalf("the folder is listed as busy: %v, want %v; a backup gives %v", isBusy, want, err)
 	}
 }
@@ -23,7 +23,7 @@ func (l *lab) age(name string) {
 // Only a file tells of a sender on another client of a share.
 func TestSenderWhoseLocksAreNotSeen(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, model.Keep{Last: 9})
+	l := newLab(t, model.Retention{Last: 9})
 	l.backUp(1, 0, 1)
 	l.must(os.WriteFile(l.path+"/sender-far-A", nil, 0o600))
 	l.expectBusy(true)
@@ -33,7 +33,7 @@ func TestSenderWhoseLocksAreNotSeen(t *testing.T) {
 
 func TestSenderWithoutProgressLosesTheFolder(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, model.Keep{Last: 9})
+	l := newLab(t, model.Retention{Last: 9})
 	l.backUp(1, 0, 1)
 	w := l.writer()
 	l.must(errors.Join(w.Verify(t.Context(), noProgress), w.Begin(t.Context(), model.Request{Resource: "r0", Time: l.now, Volumes: []model.Volume{{Size: 4096}}}, noProgress)))

@@ -21,18 +21,18 @@ import (
 
 var (
 	holderName = pattern.Lazy(`^[A-Za-z0-9_.@-]{1,128}$`)
-	noteName   = pattern.Lazy(`^(hold|suspect)-([0-9]{1,18})(?:-([A-Za-z0-9_.@-]{1,128}))?$`)
+	markerName = pattern.Lazy(`^(hold|suspect)-([0-9]{1,18})(?:-([A-Za-z0-9_.@-]{1,128}))?$`)
 	backedBy   = pattern.Lazy(`\.\./` + layersDir + `/([0-9]+-[0-9]+)\.qcow2`)
 )
 
-func holdName(s *model.State, holder string) string {
+func pinName(s *model.Backup, holder string) string {
 	return fmt.Sprintf("hold-%d-%s", s.Number, holder)
 }
-func suspectName(s *model.State) string { return fmt.Sprintf("suspect-%d", s.Number) }
+func suspectName(s *model.Backup) string { return fmt.Sprintf("suspect-%d", s.Number) }
 
 // parseMarker returns the number of the backup that a marker is about, and the holder if the marker is a pin.
-func noted(name string) (number int64, holder string, isNote bool) {
-	match := noteName().FindStringSubmatch(name)
+func parseMarker(name string) (number int64, holder string, isMarker bool) {
+	match := markerName().FindStringSubmatch(name)
 	if match == nil || (match[1] == "hold") != (match[3] != "") {
 		return 0, "", false
 	}
@@ -40,12 +40,12 @@ func noted(name string) (number int64, holder string, isNote bool) {
 	return number, match[3], true
 }
 
-func (c *catalog) state(number int64) *model.State {
-	return find(c.States, func(s model.State) bool { return s.Number == number })
+func (c *catalog) backup(number int64) *model.Backup {
+	return find(c.Backups, func(s model.Backup) bool { return s.Number == number })
 }
 
 // readMarkers sets the pins, the failed checks and the renamed folders of the backups from the names in the folder.
-func (c *catalog) readNotes(dir *confined.Dir) error {
+func (c *catalog) readMarkers(dir *confined.Dir) error {
 	names, err := dir.List(".")
 	if err != nil {
 		return err
@@ -53,18 +53,18 @@ func (c *catalog) readNotes(dir *confined.Dir) error {
 	slices.Sort(names)
 	isOurs := map[string]bool{catalogFile: true, lockFile: true, layersDir: true, reserveFile: true}
 	c.suspects = nil
-	for i := range c.States {
-		s := &c.States[i]
-		s.Holds, s.Renamed, isOurs[s.Name()] = nil, "", true
+	for i := range c.Backups {
+		s := &c.Backups[i]
+		s.Pins, s.Renamed, isOurs[s.Name()] = nil, "", true
 	}
 	for _, name := range names {
-		number, holder, isNote := noted(name)
-		switch s := c.state(number); {
-		case isNote && s != nil && holder != "":
-			s.Holds = append(s.Holds, holder)
-		case isNote && s != nil:
+		number, holder, isMarker := parseMarker(name)
+		switch s := c.backup(number); {
+		case isMarker && s != nil && holder != "":
+			s.Pins = append(s.Pins, holder)
+		case isMarker && s != nil:
 			c.suspects = append(c.suspects, name)
-		case !isNote && !isOurs[name]:
+		case !isMarker && !isOurs[name]:
 			if err := c.noteRenamed(dir, name); err != nil {
 				return err
 			}
@@ -95,8 +95,8 @@ func (c *catalog) noteRenamed(dir *confined.Dir, name string) error {
 			return err
 		}
 		match := backedBy().FindSubmatch(start)
-		for i := 0; match != nil && i < len(c.States); i++ {
-			if s := &c.States[i]; slices.ContainsFunc(s.Volumes, func(v model.Volume) bool { return v.Layer == string(match[1]) }) {
+		for i := 0; match != nil && i < len(c.Backups); i++ {
+			if s := &c.Backups[i]; slices.ContainsFunc(s.Volumes, func(v model.Volume) bool { return v.Layer == string(match[1]) }) {
 				s.Renamed = name
 			}
 		}
@@ -104,7 +104,7 @@ func (c *catalog) noteRenamed(dir *confined.Dir, name string) error {
 	return err
 }
 
-func makeNote(dir *confined.Dir, name string) error {
+func createMarker(dir *confined.Dir, name string) error {
 	return withReserve(dir, func() error {
 		file, err := dir.Create(name)
 		if err == nil {
@@ -117,35 +117,35 @@ func makeNote(dir *confined.Dir, name string) error {
 	})
 }
 
-func chooseIn(dir *confined.Dir, word string) (model.State, error) {
+func chooseIn(dir *confined.Dir, word string) (model.Backup, error) {
 	c, err := readCatalog(dir)
 	if err != nil {
-		return model.State{}, err
+		return model.Backup{}, err
 	}
-	return model.Choose(c.States, word)
+	return model.Choose(c.Backups, word)
 }
 
 // pin creates the marker and then reads the catalog, while dropBackups writes the catalog and then reads the markers.
 // So at least one of them sees the other.
-func hold(dir *confined.Dir, s model.State, holder string) error {
+func pin(dir *confined.Dir, s model.Backup, holder string) error {
 	if !holderName().MatchString(holder) {
 		return fmt.Errorf("%.64q cannot pin a backup: a name has up to 128 letters, digits and signs of _.@-", holder)
 	}
-	err := makeNote(dir, holdName(&s, holder))
+	err := createMarker(dir, pinName(&s, holder))
 	if err == nil {
 		_, err = chooseIn(dir, s.Name())
 	}
-	if err != nil && !slices.Contains(s.Holds, holder) {
-		_ = dir.Remove(holdName(&s, holder)) // A leftover pin does no harm.
+	if err != nil && !slices.Contains(s.Pins, holder) {
+		_ = dir.Remove(pinName(&s, holder)) // A leftover pin does no harm.
 	}
 	return err
 }
 
 // unpin removes the pin of one holder, or all pins if holder is empty.
-func release(dir *confined.Dir, s model.State, holder string) error {
-	for _, h := range s.Holds {
+func unpin(dir *confined.Dir, s model.Backup, holder string) error {
+	for _, h := range s.Pins {
 		if holder == "" || holder == h {
-			if err := dir.Remove(holdName(&s, h)); err != nil {
+			if err := dir.Remove(pinName(&s, h)); err != nil {
 				return err
 			}
 		}

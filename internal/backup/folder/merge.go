@@ -101,7 +101,7 @@ func (w *Writer) hasRoomToMerge(parent, child *layer) (bool, error) {
 }
 
 // isUnmodified reports whether nobody has written to the layers since they were last known to be intact.
-func (w *Writer) isAsLeft(layers ...*layer) bool {
+func (w *Writer) isUnmodified(layers ...*layer) bool {
 	return !slices.ContainsFunc(layers, func(l *layer) bool {
 		stamp, err := stampOf(w.dir, l)
 		return err != nil || stamp != l.Stamp
@@ -113,7 +113,7 @@ func (w *Writer) freeHidden(l, above *layer) error {
 	if l.IsBroken {
 		return nil
 	}
-	wasAsLeft := w.isAsLeft(l)
+	wasUnmodified := w.isUnmodified(l)
 	from, err := readLayer(w.dir, above.Name)
 	if err != nil {
 		return err
@@ -133,7 +133,7 @@ func (w *Writer) freeHidden(l, above *layer) error {
 		})
 	})
 	to.data.Backdate()
-	if err = errors.Join(err, to.data.Sync()); err == nil && wasAsLeft {
+	if err = errors.Join(err, to.data.Sync()); err == nil && wasUnmodified {
 		l.Stamp, err = stampOf(w.dir, l)
 	}
 	return err
@@ -148,7 +148,7 @@ func (w *Writer) freeHidden(l, above *layer) error {
 func (w *Writer) finishMerge(isWatched bool, progress model.Progress) error {
 	c := w.catalog
 	parent, child := *c.layer(c.Merging), c.childOf(c.Merging)
-	isWatched = isWatched && w.isAsLeft(&parent, child)
+	isWatched = isWatched && w.isUnmodified(&parent, child)
 	if isRenamed := w.dir.Lacks(imagePath(parent.Name)); !isRenamed {
 		if err := w.copyDown(child.Name, parent, progress); confined.IsFull(err) || isDamage(err) {
 			return w.abandonMerge(isWatched)

@@ -9,16 +9,16 @@ import (
 
 // isModified reports whether a file that the newest backup needs is missing, or has been written to by somebody else.
 // It reads no data. It returns false while a sender is running, because that changes these files itself.
-func isTouched(dir *confined.Dir, c *catalog) bool {
+func isModified(dir *confined.Dir, c *catalog) bool {
 	newest := c.newest()
-	if newest == nil || c.Merging != "" || hasFilesAsLeft(dir, c, newest) || hasSender(dir) {
+	if newest == nil || c.Merging != "" || hasUnmodifiedFiles(dir, c, newest) || hasSender(dir) {
 		return false
 	}
 	again, err := readCatalog(dir)
 	return err == nil && reflect.DeepEqual(c.Layers, again.Layers) && again.Merging == ""
 }
 
-func hasFilesAsLeft(dir *confined.Dir, c *catalog, s *model.State) bool {
+func hasUnmodifiedFiles(dir *confined.Dir, c *catalog, s *model.Backup) bool {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		head, err := dir.Open(headPath(dirOf(dir, s), v))

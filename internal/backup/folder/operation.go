@@ -11,29 +11,29 @@ import (
 )
 
 // Do carries out an operation on a folder. base and path are as for confined.OpenDir.
-func Do(ctx context.Context, base, path string, o model.Order, progress model.Progress) (out model.Outcome, _ error) {
+func Do(ctx context.Context, base, path string, o model.Operation, progress model.Progress) (out model.Outcome, _ error) {
 	dir, err := confined.OpenDir(base, path, o.Task == model.Create)
 	if err != nil {
 		return out, err
 	}
 	defer dir.Close()
-	if o.Task == model.Hold || o.Task == model.Release || o.Task == model.Suspect {
-		if out.State, err = chooseIn(dir, o.State); err != nil {
+	if o.Task == model.AddPin || o.Task == model.RemovePin || o.Task == model.MarkSuspect {
+		if out.Backup, err = chooseIn(dir, o.Backup); err != nil {
 			return out, err
 		}
 	}
 	switch o.Task {
-	case model.Look:
+	case model.List:
 	case model.Create:
 		err = create(dir)
-	case model.Hold:
-		err = hold(dir, out.State, o.Holder)
-	case model.Release:
-		err = release(dir, out.State, o.Holder)
-	case model.Suspect:
-		err = makeNote(dir, suspectName(&out.State))
-	case model.Tend:
-		err = tend(ctx, dir, o.Care, progress)
+	case model.AddPin:
+		err = pin(dir, out.Backup, o.Holder)
+	case model.RemovePin:
+		err = unpin(dir, out.Backup, o.Holder)
+	case model.MarkSuspect:
+		err = createMarker(dir, suspectName(&out.Backup))
+	case model.Maintain:
+		err = maintain(ctx, dir, o.Maintenance, progress)
 	case model.Repair:
 		err = repair(dir, o.Resource)
 	default:
@@ -57,9 +57,9 @@ func create(dir *confined.Dir) error {
 	return nil
 }
 
-func tend(ctx context.Context, dir *confined.Dir, care model.Care, progress model.Progress) (err error) {
-	if care.Keep != nil {
-		if err := care.Keep.Check(); err != nil {
+func maintain(ctx context.Context, dir *confined.Dir, maintenance model.Maintenance, progress model.Progress) (err error) {
+	if maintenance.Retention != nil {
+		if err := maintenance.Retention.Check(); err != nil {
 			return err
 		}
 	}
@@ -72,10 +72,10 @@ func tend(ctx context.Context, dir *confined.Dir, care model.Care, progress mode
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	c := w.catalog
-	if care.Keep != nil {
-		c.Keep = *care.Keep
+	if maintenance.Retention != nil {
+		c.Retention = *maintenance.Retention
 	}
-	if care.Frees {
+	if maintenance.FreeSpace {
 		c.Unfinished = nil
 		for i := range c.Layers {
 			c.Layers[i].Postponed = time.Time{}
@@ -84,6 +84,6 @@ func tend(ctx context.Context, dir *confined.Dir, care model.Care, progress mode
 	if err := w.Verify(ctx, progress); err != nil {
 		return err
 	}
-	_, err = w.pruneAfter(ctx, care.ReadBack, progress)
+	_, err = w.pruneAfter(ctx, maintenance.ReadBack, progress)
 	return err
 }

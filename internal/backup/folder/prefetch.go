@@ -17,14 +17,14 @@ const (
 )
 
 // maxPrefetch is the number of pieces that are prefetched before the first of them is read.
-const mostAhead = 512
+const maxPrefetch = 512
 
 // walkPrefetching is like walk for the blocks of ascending runs, but prefetches the pieces. It skips runs of zeroes.
-func (c chain) walkAhead(runs []block.Run, what needs, do func(piece) error) error {
+func (c chain) walkPrefetching(runs []block.Run, what needs, do func(piece) error) error {
 	var asked []piece
 	blocks := int64(0)
 	flush := func() error {
-		askFor(asked, what)
+		prefetch(asked, what)
 		for _, p := range asked {
 			if err := do(p); err != nil {
 				return err
@@ -34,7 +34,7 @@ func (c chain) walkAhead(runs []block.Run, what needs, do func(piece) error) err
 		return nil
 	}
 	note := func(p piece) error {
-		if asked, blocks = append(asked, p), blocks+p.Count; len(asked) < mostAhead && blocks < 8*mostAhead {
+		if asked, blocks = append(asked, p), blocks+p.Count; len(asked) < maxPrefetch && blocks < 8*maxPrefetch {
 			return nil
 		}
 		return flush()
@@ -51,7 +51,7 @@ func (c chain) walkAhead(runs []block.Run, what needs, do func(piece) error) err
 }
 
 // prefetch asks the kernel to read the short pieces. For long ones the kernel's own readahead does better.
-func askFor(pieces []piece, what needs) {
+func prefetch(pieces []piece, what needs) {
 	const page = 4096
 	var lastLayer *layerFiles
 	var lastPage int64
@@ -73,7 +73,7 @@ func askFor(pieces []piece, what needs) {
 func (c chain) hashesOf(runs []block.Run) ([]block.Hash, error) {
 	all := make([]block.Hash, block.WithData(runs))
 	left, rest := runs, all
-	err := c.walkAhead(runs, onlyHashes, func(p piece) error {
+	err := c.walkPrefetching(runs, onlyHashes, func(p piece) error {
 		for ; left[0].End() <= p.First; left = left[1:] {
 			rest = rest[block.WithData(left[:1]):]
 		}

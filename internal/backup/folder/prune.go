@@ -38,15 +38,15 @@ func (w *Writer) recover() error {
 		}
 	}
 	// An administrator has removed these backups. The next pruning frees the room of those that nobody needs.
-	isRemoved := func(s model.State) bool { return w.dir.Lacks(dirOf(w.dir, &s)) }
-	for i := range c.States {
-		if s := &c.States[i]; (s == c.newest() || s.IsHeld()) && isRemoved(*s) {
+	isRemoved := func(s model.Backup) bool { return w.dir.Lacks(dirOf(w.dir, &s)) }
+	for i := range c.Backups {
+		if s := &c.Backups[i]; (s == c.newest() || s.IsPinned()) && isRemoved(*s) {
 			if err := withReserve(w.dir, func() error { return c.publish(w.dir, s, nil) }); err != nil {
 				return err
 			}
 		}
 	}
-	c.States = slices.DeleteFunc(c.States, isRemoved)
+	c.Backups = slices.DeleteFunc(c.Backups, isRemoved)
 	return nil
 }
 
@@ -60,7 +60,7 @@ func (c *catalog) nextNumber() int64 {
 // unlistedNext returns the name of the backup that follows the newest one, or nil if there is no such folder.
 func (c *catalog) unlistedNext(dir *confined.Dir) (*string, error) {
 	names, err := dir.List(".")
-	return find(names, func(name string) bool { return stateName().MatchString(name) && numberOf(name) == c.nextNumber() }), err
+	return find(names, func(name string) bool { return backupName().MatchString(name) && numberOf(name) == c.nextNumber() }), err
 }
 
 // adoptNext lists a backup that has its folder and follows the newest one. Its Writer may have been killed before it wrote the
@@ -75,8 +75,8 @@ func (w *Writer) adoptNext() error {
 		return refuseCatalog(fmt.Errorf("it does not list %s", *name))
 	}
 	var r record
-	if err = readStored(w.dir, recordKind, *name+"/"+recordFile, &r); err == nil && r.Folder == c.ID && r.State.Name() == *name {
-		err = c.adopt(w.dir, r.State, false)
+	if err = readStored(w.dir, recordKind, *name+"/"+recordFile, &r); err == nil && r.Folder == c.ID && r.Backup.Name() == *name {
+		err = c.adopt(w.dir, r.Backup, false)
 	}
 	if isGone(err) || isDamage(err) { // It is of 0.4, or of no use.
 		return nil
@@ -108,8 +108,8 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 		return err
 	}
 	for _, name := range names {
-		isRenamed := slices.ContainsFunc(c.States, func(s model.State) bool { return s.Renamed == name })
-		if stateName().MatchString(name) && (numberOf(name) > c.nextNumber() && !isRenamed || isRenamed && !c.IsTrusted) {
+		isRenamed := slices.ContainsFunc(c.Backups, func(s model.Backup) bool { return s.Renamed == name })
+		if backupName().MatchString(name) && (numberOf(name) > c.nextNumber() && !isRenamed || isRenamed && !c.IsTrusted) {
 			return refuseCatalog(fmt.Errorf("it does not list %s", name))
 		}
 	}
@@ -117,8 +117,8 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 		return nil
 	}
 	// 0.4 prunes after each backup, so only one backup can be left over, unless a digit of the retention policy has changed.
-	needed, leftOver := c.Keep.Needed(c.States), 0
-	for _, s := range c.States {
+	needed, leftOver := c.Retention.Needed(c.Backups), 0
+	for _, s := range c.Backups {
 		if !needed[s.Number] {
 			if heads, err := lockHeads(dir, &s, true); err == nil {
 				heads.close()
@@ -126,7 +126,7 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 			}
 		}
 		if leftOver > 1 {
-			return refuseCatalog(fmt.Errorf("its retention policy, %v, does not match its backups", c.Keep))
+			return refuseCatalog(fmt.Errorf("its retention policy, %v, does not match its backups", c.Retention))
 		}
 		for _, v := range s.Volumes {
 			path := headPath(dirOf(dir, &s), &v)
@@ -174,7 +174,7 @@ func (w *Writer) sweep() error {
 		return err
 	}
 	for _, path := range unlisted {
-		if stateName().MatchString(path) {
+		if backupName().MatchString(path) {
 			if path, err = withdraw(w.dir, path); err != nil {
 				return err
 			}
@@ -190,7 +190,7 @@ func (w *Writer) sweep() error {
 // unlisted returns the paths of our files that the catalog does not list. The layers are last.
 func (c *catalog) unlisted(dir *confined.Dir) ([]string, error) {
 	isListed := map[string]bool{}
-	for _, s := range c.States {
+	for _, s := range c.Backups {
 		isListed[s.Name()], isListed[s.Renamed] = true, true
 	}
 	for _, l := range c.Layers {
@@ -201,10 +201,10 @@ func (c *catalog) unlisted(dir *confined.Dir) ([]string, error) {
 		return nil, err
 	}
 	paths = slices.DeleteFunc(paths, func(name string) bool {
-		if number, _, isNote := noted(name); isNote {
-			return c.state(number) != nil
+		if number, _, isMarker := parseMarker(name); isMarker {
+			return c.backup(number) != nil
 		}
-		return isListed[name] || !stateName().MatchString(name) && !strings.HasPrefix(name, nextCatalog)
+		return isListed[name] || !backupName().MatchString(name) && !strings.HasPrefix(name, nextCatalog)
 	})
 	names, err := dir.List(layersDir)
 	for _, name := range names {
@@ -216,7 +216,7 @@ func (c *catalog) unlisted(dir *confined.Dir) ([]string, error) {
 }
 
 // discardUncommitted frees the space of a backup that was not committed, except for the checkpoint of a first backup.
-func (w *Writer) takeBack() (err error) {
+func (w *Writer) discardUncommitted() (err error) {
 	c, err := readCatalog(w.dir)
 	if err != nil {
 		return err
@@ -236,7 +236,7 @@ func (w *Writer) takeBack() (err error) {
 
 func (w *Writer) prune(ctx context.Context, progress model.Progress) error {
 	c := w.catalog
-	if err := c.readNotes(w.dir); err != nil {
+	if err := c.readMarkers(w.dir); err != nil {
 		return err
 	}
 	if len(c.suspects) > 0 { // A check has just failed.
@@ -246,30 +246,30 @@ func (w *Writer) prune(ctx context.Context, progress model.Progress) error {
 	}
 	// A backup that is about to be removed may be the last one without some undetected corruption, so its successor is
 	// verified first.
-	needed, heirs := c.Keep.Needed(c.States), map[int64]bool{}
-	for i := 1; i < len(c.States); i++ {
-		if before, s := &c.States[i-1], &c.States[i]; !needed[before.Number] && before.Damage == "" && s.Damage == "" {
-			heirs[s.Number] = true
+	needed, successors := c.Retention.Needed(c.Backups), map[int64]bool{}
+	for i := 1; i < len(c.Backups); i++ {
+		if before, s := &c.Backups[i-1], &c.Backups[i]; !needed[before.Number] && before.Damage == "" && s.Damage == "" {
+			successors[s.Number] = true
 		}
 	}
-	if _, err := w.readAdditions(ctx, heirs, progress); err != nil {
+	if _, err := w.readAdditions(ctx, successors, progress); err != nil {
 		return err
 	}
-	if err := w.dropStates(); err != nil {
+	if err := w.dropBackups(); err != nil {
 		return err
 	}
 	return w.mergeUnused(progress)
 }
 
-// dropStates removes the backups that nobody needs, and the layers that no backup reads any more. A backup also stays while a
+// dropBackups removes the backups that nobody needs, and the layers that no backup reads any more. A backup also stays while a
 // program has it open, and if somebody has written to it.
-func (w *Writer) dropStates() error {
+func (w *Writer) dropBackups() error {
 	c := w.catalog
 	var locked heads
 	defer func() { locked.close() }()
-	states, layers := c.States, c.Layers
-	needed := c.Keep.Needed(states)
-	for _, s := range states {
+	backups, layers := c.Backups, c.Layers
+	needed := c.Retention.Needed(backups)
+	for _, s := range backups {
 		if needed[s.Number] {
 			continue
 		}
@@ -281,25 +281,25 @@ func (w *Writer) dropStates() error {
 		}
 	}
 	for isListed, isSettled := true, false; !isSettled; isListed = false {
-		c.States = slices.DeleteFunc(slices.Clone(states), func(s model.State) bool { return !needed[s.Number] })
+		c.Backups = slices.DeleteFunc(slices.Clone(backups), func(s model.Backup) bool { return !needed[s.Number] })
 		isRead := c.usedLayers()
 		for _, l := range slices.Backward(layers) {
 			isRead[l.Parent] = isRead[l.Parent] || isRead[l.Name]
 		}
 		c.Layers = slices.DeleteFunc(slices.Clone(layers), func(l layer) bool { return !isRead[l.Name] })
-		if isListed && len(c.States) == len(states) && len(c.Layers) == len(layers) {
+		if isListed && len(c.Backups) == len(backups) && len(c.Layers) == len(layers) {
 			return nil
 		}
 		if err := c.write(w.dir); err != nil {
 			return err
 		}
 		// A pin that was added meanwhile brings its backup back.
-		if err := (&catalog{States: states}).readNotes(w.dir); err != nil {
+		if err := (&catalog{Backups: backups}).readMarkers(w.dir); err != nil {
 			return err
 		}
 		isSettled = true
-		for _, s := range states {
-			if s.IsHeld() && !needed[s.Number] {
+		for _, s := range backups {
+			if s.IsPinned() && !needed[s.Number] {
 				needed[s.Number], isSettled = true, false
 			}
 		}

@@ -16,21 +16,21 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-func TestNeededStatesStay(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 5})
+func TestNeededBackupsStay(t *testing.T) {
+	l := newLab(t, model.Retention{Last: 5})
 	for i := range 5 {
 		l.backUp(byte(1+i), int64(i), 3)
 	}
 	w := l.writer()
-	l.do(model.Order{Task: model.Hold, State: "1", Holder: model.Pin})
-	l.do(model.Order{Task: model.Hold, State: "2", Holder: "restore-r0@alpha"})
+	l.do(model.Operation{Task: model.AddPin, Backup: "1", Holder: model.UserPin})
+	l.do(model.Operation{Task: model.AddPin, Backup: "2", Holder: "restore-r0@alpha"})
 	if l.must(w.Close()); l.catalog().Format != guardedFormat {
 		t.Error("0.4 may prune the folder")
 	}
 	l.must(os.Rename(l.path+"/"+l.nameOf(3), l.path+"/before upgrade"))
 	l.must(os.RemoveAll(l.path + "/" + l.nameOf(2)))
-	l.keep = model.Keep{Last: 1}
-	if lost := l.do(model.Order{}).Removes(l.keep, l.now.Add(time.Second)); len(lost) != 2 || lost[0].Number != 4 || lost[1].Number != 5 {
+	l.keep = model.Retention{Last: 1}
+	if lost := l.do(model.Operation{}).Removes(l.keep, l.now.Add(time.Second)); len(lost) != 2 || lost[0].Number != 4 || lost[1].Number != 5 {
 		t.Errorf("the rule is said to remove %v", lost)
 	}
 	l.backUp(9, 0, 9)
@@ -38,34 +38,34 @@ func TestNeededStatesStay(t *testing.T) {
 	s, err := chooseIn(l.dir, "before upgrade")
 	l.must(errors.Join(err, qemuCompares(l.path+"/before upgrade/volume0.qcow2", l.made[s.Time])))
 
-	l.do(model.Order{Task: model.Release, State: "1", Holder: "somebody-else"})
-	l.do(model.Order{Task: model.Release, State: "2", Holder: "restore-r0@alpha"})
+	l.do(model.Operation{Task: model.RemovePin, Backup: "1", Holder: "somebody-else"})
+	l.do(model.Operation{Task: model.RemovePin, Backup: "2", Holder: "restore-r0@alpha"})
 	l.must(os.RemoveAll(l.path + "/before upgrade"))
 	l.backUp(8, 0, 1)
 	l.expect(1, 7)
-	l.do(model.Order{Task: model.Release, State: "1"})
+	l.do(model.Operation{Task: model.RemovePin, Backup: "1"})
 	l.backUp(7, 0, 1)
 	l.expect(8)
 }
 
 // On a share no lock tells the sender of a restore that begins.
-func TestHoldThatComesWhileItsStateIsDropped(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 2})
+func TestPinThatComesWhileItsBackupIsDropped(t *testing.T) {
+	l := newLab(t, model.Retention{Last: 2})
 	l.backUp(1, 0, 3)
 	l.backUp(2, 0, 3)
 	l.dir.Observe = func(c confined.Change) {
 		if c.Op == confined.Create && strings.HasPrefix(c.Name, nextCatalog) {
 			l.dir.Observe = nil
-			l.do(model.Order{Task: model.Hold, State: "1", Holder: "restore"})
+			l.do(model.Operation{Task: model.AddPin, Backup: "1", Holder: "restore"})
 		}
 	}
-	l.keep = model.Keep{Last: 1}
+	l.keep = model.Retention{Last: 1}
 	l.backUp(3, 0, 3)
 	l.expect(1, 3)
 }
 
-func TestRuleThinsOutOverMinutes(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 1, Minutely: 3})
+func TestRetentionThinsOutOverMinutes(t *testing.T) {
+	l := newLab(t, model.Retention{Last: 1, Minutely: 3})
 	for range 8 {
 		l.now = l.now.Add(24 * time.Second)
 		l.backUp(1, 0, 1)
@@ -78,7 +78,7 @@ func TestRuleThinsOutOverMinutes(t *testing.T) {
 // The file system fills at each write of a merge in turn.
 func TestMergeThatRunsOutOfRoom(t *testing.T) {
 	for failing, isReached := 0, true; isReached; failing++ {
-		l := newLab(t, model.Keep{Last: 9})
+		l := newLab(t, model.Retention{Last: 9})
 		l.volume.size = 2 << 30
 		l.backUp(1, 0, 40)
 		l.volume = l.volume.with(2, 300, 40).with(2, 1<<18, 2)
@@ -98,7 +98,7 @@ func TestMergeThatRunsOutOfRoom(t *testing.T) {
 			}
 			return guard()
 		}
-		w.catalog.Keep = model.Keep{Last: 1}
+		w.catalog.Retention = model.Retention{Last: 1}
 		l.must(errors.Join(w.Verify(t.Context(), noProgress), w.Close()))
 		if l.expect(2); l.room() > before-30*block.Size {
 			t.Errorf("write %d: the layers take %d bytes, and took %d before", failing, l.room(), before)
@@ -107,9 +107,9 @@ func TestMergeThatRunsOutOfRoom(t *testing.T) {
 		if failing%4 == 0 {
 			l.must(qemu("check", layers[0]))
 		}
-		l.keep = model.Keep{Last: 1}
+		l.keep = model.Retention{Last: 1}
 		l.backUp(3, 100, 3) // The merge that is tried later takes other clusters.
-		l.do(model.Order{Task: model.Tend, Care: model.Care{Frees: true}})
+		l.do(model.Operation{Task: model.Maintain, Maintenance: model.Maintenance{FreeSpace: true}})
 		if l.expect(3); len(l.catalog().Layers) != 1 {
 			t.Errorf("write %d: these layers are left: %v", failing, l.catalog().Layers)
 		}
@@ -117,7 +117,7 @@ func TestMergeThatRunsOutOfRoom(t *testing.T) {
 }
 
 func TestFailedLayerIsFreedAtOnce(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 9})
+	l := newLab(t, model.Retention{Last: 9})
 	l.backUp(1, 0, 3)
 	before := l.room()
 	if l.must(store(l.dir, l.volume.with(2, 0, 99), l.now, l.keep, 90)); l.room() != before {
@@ -127,7 +127,7 @@ func TestFailedLayerIsFreedAtOnce(t *testing.T) {
 
 // NFS cannot remove the folder of an open file, and XFS allocates ahead of a write behind the end of a file.
 func TestOtherFileSystems(t *testing.T) {
-	l, lengths := newLab(t, model.Keep{Last: 1}), map[string]int64{}
+	l, lengths := newLab(t, model.Retention{Last: 1}), map[string]int64{}
 	l.dir.Observe = func(c confined.Change) {
 		switch {
 		case c.Op == confined.Truncate:
@@ -156,7 +156,7 @@ func TestOtherFileSystems(t *testing.T) {
 
 func TestUnknownKeysAreRefused(t *testing.T) {
 	for _, edit := range [][2]string{{`"states"`, `"stater"`}, {`"keep":{`, `"keep":{"yearly":5,`}, {`"id"`, `"hold":[1],"id"`}} {
-		l := newLab(t, model.Keep{Last: 1})
+		l := newLab(t, model.Retention{Last: 1})
 		l.backUp(1, 0, 1)
 		l.as04()
 		text, err := os.ReadFile(l.path + "/" + catalogFile)
@@ -175,11 +175,11 @@ func TestCatalogIsMadeAgain(t *testing.T) {
 	} {
 		for _, isOf04 := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, isOf04), func(t *testing.T) {
-				l := newLab(t, model.Keep{Last: 3})
+				l := newLab(t, model.Retention{Last: 3})
 				l.backUp(1, 0, 3)
 				early, err := os.ReadFile(l.path + "/" + catalogFile)
 				l.must(err)
-				id := l.do(model.Order{Task: model.Hold, Holder: model.Pin}).ID
+				id := l.do(model.Operation{Task: model.AddPin, Holder: model.UserPin}).ID
 				l.backUp(2, 2, 3)
 				if l.backUp(0, 1, 1); isOf04 {
 					l.as04()
@@ -188,11 +188,11 @@ func TestCatalogIsMadeAgain(t *testing.T) {
 				if err := l.try(3, 0, 1); !errors.Is(err, model.ErrDamaged) || !strings.Contains(err.Error(), "--repair") {
 					t.Fatalf("the backup gives %v", err)
 				}
-				if listing := l.do(model.Order{Task: model.Repair, Resource: "r0"}); !isOf04 && (listing.ID != id || listing.Keep != l.keep) {
+				if listing := l.do(model.Operation{Task: model.Repair, Resource: "r0"}); !isOf04 && (listing.ID != id || listing.Retention != l.keep) {
 					t.Errorf("the folder has become another: %+v", listing)
 				}
 				l.expect(1, 2, 3)
-				l.keep = model.Keep{Last: 1}
+				l.keep = model.Retention{Last: 1}
 				if l.backUp(4, 0, 1); isOf04 { // Its retention policy is lost, so all backups are pinned.
 					l.expect(1, 2, 3, 4)
 				} else {
@@ -204,15 +204,15 @@ func TestCatalogIsMadeAgain(t *testing.T) {
 }
 
 // Somebody puts the catalog of the last backup but one back.
-func TestEarlierCatalogCostsNoState(t *testing.T) {
+func TestEarlierCatalogCostsNoBackup(t *testing.T) {
 	for _, last := range []int{1, 9} {
-		l := newLab(t, model.Keep{Last: last})
+		l := newLab(t, model.Retention{Last: last})
 		l.backUp(1, 0, 3)
 		early, err := os.ReadFile(l.path + "/" + catalogFile)
 		l.backUp(2, 2, 3)
 		l.must(errors.Join(err, os.WriteFile(l.path+"/"+catalogFile, early, 0)))
 		if err := l.try(3, 0, 1); last == 1 && errors.Is(err, model.ErrDamaged) {
-			l.do(model.Order{Task: model.Repair})
+			l.do(model.Operation{Task: model.Repair})
 			l.expect(2)
 		} else {
 			l.must(err)

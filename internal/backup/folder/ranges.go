@@ -31,14 +31,14 @@ func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, tak
 	}
 	buffer := rangeBuffers.Get().(*[block.PerBatch * block.Size]byte)
 	defer rangeBuffers.Put(buffer)
-	g := &gatherer{pile: pile{room: buffer[:]}, take: func(b *block.Batch) error {
+	g := &gatherer{hashQueue: hashQueue{room: buffer[:]}, take: func(b *block.Batch) error {
 		if take == nil {
 			return ctx.Err()
 		}
 		return errors.Join(take(b), ctx.Err())
 	}}
 	read := func(layers chain) error { return g.read(layers, runs) }
-	if isProven, err := r.withProof(volume, runs, read); isProven && !mayBeMerged(err) {
+	if isProven, err := r.withVerifiedRuns(volume, runs, read); isProven && !mayBeMerged(err) {
 		return r.unlessRemoved(err)
 	}
 	return r.withChain(ctx, volume, block.Run{First: runs[0].First, Count: runs[len(runs)-1].End() - runs[0].First}, read)
@@ -73,9 +73,9 @@ func (r *Reader) Extent(ctx context.Context, volume int, run block.Run) (part bl
 
 // withChain calls do with the layers of a volume that has the blocks of a run. It may do so twice.
 func (r *Reader) withChain(ctx context.Context, volume int, run block.Run, do func(chain) error) error {
-	v := r.state.Volume(volume)
+	v := r.backup.Volume(volume)
 	if v == nil || run.First < 0 || run.Count <= 0 || run.Count > block.Count(v.Size)-run.First {
-		return fmt.Errorf("the backup %s has no such blocks of volume %d", r.state.Name(), volume)
+		return fmt.Errorf("the backup %s has no such blocks of volume %d", r.backup.Name(), volume)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,7 +93,7 @@ func (r *Reader) withChain(ctx context.Context, volume int, run block.Run, do fu
 		err = try()
 	}
 	if errors.Is(err, model.ErrDamaged) {
-		err = fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
+		err = fmt.Errorf("%s, volume %d: %w", r.backup.Name(), volume, err)
 	}
 	return r.unlessRemoved(err)
 }
@@ -103,7 +103,7 @@ func (r *Reader) checkedChain(ctx context.Context, v *model.Volume) (layers chai
 	if layers, isOpen := r.chains[v.Number]; isOpen {
 		return layers, nil
 	}
-	err = whileUnsettled(r.dir, func(*catalog) (err error) {
+	err = retryWhileChanging(r.dir, func(*catalog) (err error) {
 		layers, err = openChain(r.dir, v.Layer)
 		return err
 	})
@@ -112,7 +112,7 @@ func (r *Reader) checkedChain(ctx context.Context, v *model.Volume) (layers chai
 	}
 	var sum block.Hash
 	var hashes [block.PerBatch]block.Hash
-	err = layers.walkAhead([]block.Run{{Count: block.Count(v.Size)}}, onlyHashes, func(p piece) error {
+	err = layers.walkPrefetching([]block.Run{{Count: block.Count(v.Size)}}, onlyHashes, func(p piece) error {
 		if p.IsZero {
 			return nil
 		}
@@ -120,7 +120,7 @@ func (r *Reader) checkedChain(ctx context.Context, v *model.Volume) (layers chai
 		sum.Toggle(hashes[:p.Count]...)
 		return errors.Join(err, ctx.Err())
 	})
-	if err == nil && sum != v.Sum {
+	if err == nil && sum != v.Checksum {
 		err = damaged("the blocks are not those that were stored")
 	}
 	if err != nil {

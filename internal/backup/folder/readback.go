@@ -38,27 +38,27 @@ func (r readBack) due(now time.Time) int64 {
 func (w *Writer) readBack(ctx context.Context, bytes int64, progress model.Progress) error {
 	c := w.catalog
 	unread, mayInherit := map[int64]bool{}, false
-	for i, s := range c.States {
-		if s.Whole.IsZero() && s.Damage == "" {
+	for i, s := range c.Backups {
+		if s.VerifiedAt.IsZero() && s.Damage == "" {
 			unread[s.Number] = true
-			mayInherit = mayInherit || i > 0 && c.States[i-1].Damage != ""
+			mayInherit = mayInherit || i > 0 && c.Backups[i-1].Damage != ""
 		}
 	}
 	c.ReadBack.IsOn = true
-	if mayInherit || len(unread) == len(c.States) {
+	if mayInherit || len(unread) == len(c.Backups) {
 		return w.readAll(ctx, progress)
 	}
 	if isWhole, err := w.readAdditions(ctx, unread, progress); err != nil || !isWhole {
 		return err
 	}
 	if bytes > 0 {
-		if err := w.readOn(ctx, bytes, progress); err != nil {
+		if err := w.continuePass(ctx, bytes, progress); err != nil {
 			return err
 		}
 	}
-	for i := range c.States {
-		if s := &c.States[i]; unread[s.Number] && s.Damage == "" {
-			s.Whole = time.Now().UTC()
+	for i := range c.Backups {
+		if s := &c.Backups[i]; unread[s.Number] && s.Damage == "" {
+			s.VerifiedAt = time.Now().UTC()
 		}
 	}
 	return c.write(w.dir)
@@ -70,9 +70,9 @@ func (w *Writer) readAdditions(ctx context.Context, numbers map[int64]bool, prog
 	if len(numbers) == 0 {
 		return true, nil
 	}
-	s := w.newSurvey(ctx, progress)
+	s := w.newVerifier(ctx, progress)
 	s.only = numbers
-	if err := s.readWhole(); err != nil {
+	if err := s.readBackups(); err != nil {
 		return false, err
 	}
 	if len(s.damage) > 0 {
@@ -83,16 +83,16 @@ func (w *Writer) readAdditions(ctx context.Context, numbers map[int64]bool, prog
 
 // readAll reads every stored block once, and records for each backup whether it is intact.
 func (w *Writer) readAll(ctx context.Context, progress model.Progress) error {
-	c, s := w.catalog, w.newSurvey(ctx, progress)
+	c, s := w.catalog, w.newVerifier(ctx, progress)
 	for i := range c.Layers {
 		c.Layers[i].Stamp, _ = stampOf(w.dir, &c.Layers[i]) // The verifier reports a missing file.
 		c.Layers[i].IsBroken = false
 	}
-	if err := s.readWhole(); err != nil {
+	if err := s.readBackups(); err != nil {
 		return err
 	}
-	for i := range c.States {
-		c.States[i].Damage = ""
+	for i := range c.Backups {
+		c.Backups[i].Damage = ""
 	}
 	s.mark()
 	c.endPass()
@@ -112,21 +112,21 @@ func (w *Writer) readAll(ctx context.Context, progress model.Progress) error {
 func (c *catalog) endPass() {
 	now := time.Now().UTC()
 	c.ReadBack = readBack{IsOn: true, Moved: now, Ended: now}
-	for i := range c.States {
-		if s := &c.States[i]; s.Damage == "" {
-			s.Whole = now
+	for i := range c.Backups {
+		if s := &c.Backups[i]; s.Damage == "" {
+			s.VerifiedAt = now
 		}
 	}
 }
 
 // continuePass continues the incremental verification. At the end of a pass it verifies all tables against the
 // checksums, which reads the hashes but no data.
-func (w *Writer) readOn(ctx context.Context, bytes int64, progress model.Progress) error {
+func (w *Writer) continuePass(ctx context.Context, bytes int64, progress model.Progress) error {
 	const window = 32 * qcow2.ClusterBlocks
-	c, s := w.catalog, w.newSurvey(ctx, progress)
+	c, s := w.catalog, w.newVerifier(ctx, progress)
 	defer s.mark()
 	at := &c.ReadBack
-	at.Moved, s.total, s.withSums = time.Now().UTC(), bytes, false
+	at.Moved, s.total, s.withChecksums = time.Now().UTC(), bytes, false
 	isStopped := false
 	err := s.eachVolume(func(number int, parts []part, all chain) error {
 		if number < at.Volume || isStopped {
@@ -159,8 +159,8 @@ func (w *Writer) readOn(ctx context.Context, bytes int64, progress model.Progres
 	if err != nil || isStopped {
 		return err
 	}
-	s.withData, s.withSums = false, true
-	if err := s.readWhole(); err != nil {
+	s.withData, s.withChecksums = false, true
+	if err := s.readBackups(); err != nil {
 		return err
 	}
 	s.mark()
@@ -169,59 +169,59 @@ func (w *Writer) readOn(ctx context.Context, bytes int64, progress model.Progres
 }
 
 // A verifier reads backups for a Writer, and collects their corruption.
-type survey struct {
+type verifier struct {
 	*Writer
-	ctx                context.Context
-	progress           model.Progress
-	only               map[int64]bool // If it is not nil, only what these backups add is read.
-	withData, withSums bool
-	done, total        int64 // They are in bytes.
+	ctx                     context.Context
+	progress                model.Progress
+	only                    map[int64]bool // If it is not nil, only what these backups add is read.
+	withData, withChecksums bool
+	done, total             int64 // They are in bytes.
 
 	damage map[int64]error // The key is the number of a backup.
 	newest map[int]finding // The key is the number of a volume.
 
-	pile   pile
-	stored [block.PerBatch]block.Hash
+	hashQueue hashQueue
+	stored    [block.PerBatch]block.Hash
 }
 
 // A finding is what is wrong with one volume of a backup.
 type finding struct {
-	broken error          // Its tables, its hashes or whole files are damaged, so nothing can be built on it.
-	rotten map[int64]bool // Only the data of these blocks are damaged.
-	rot    error          // It describes one of those blocks.
+	broken     error          // Its tables, its hashes or whole files are damaged, so nothing can be built on it.
+	corrupt    map[int64]bool // Only the data of these blocks are damaged.
+	corruption error          // It describes one of those blocks.
 }
 
-// mostRotten bounds the memory of a finding. A volume with more counts as broken.
-const mostRotten = 1 << 16
+// mostCorrupt bounds the memory of a finding. A volume with more counts as broken.
+const mostCorrupt = 1 << 16
 
 // A part is what one volume of a backup adds to the backup below it in its chain.
 type part struct {
-	state         *model.State
+	backup        *model.Backup
 	volume, below *model.Volume // below is nil at the bottom of a chain.
 	listed        []*layer
 	own, rest     chain
 	unopened      error
 }
 
-func (w *Writer) newSurvey(ctx context.Context, progress model.Progress) *survey {
-	s := &survey{Writer: w, ctx: ctx, progress: progress, withData: true, withSums: true, damage: map[int64]error{}, newest: map[int]finding{},
-		pile: pile{room: make([]byte, block.PerBatch*block.Size)}}
-	for _, state := range w.catalog.States {
-		s.total += state.Changed
+func (w *Writer) newVerifier(ctx context.Context, progress model.Progress) *verifier {
+	s := &verifier{Writer: w, ctx: ctx, progress: progress, withData: true, withChecksums: true, damage: map[int64]error{}, newest: map[int]finding{},
+		hashQueue: hashQueue{room: make([]byte, block.PerBatch*block.Size)}}
+	for _, backup := range w.catalog.Backups {
+		s.total += backup.Changed
 	}
 	return s
 }
 
 // mark notes the damage in the catalog.
-func (s *survey) mark() {
+func (s *verifier) mark() {
 	for number, err := range s.damage {
-		state := s.catalog.state(number)
-		state.Whole, state.Damage = time.Time{}, strings.TrimPrefix(err.Error(), model.ErrDamaged.Error()+": ")
+		backup := s.catalog.backup(number)
+		backup.VerifiedAt, backup.Damage = time.Time{}, strings.TrimPrefix(err.Error(), model.ErrDamaged.Error()+": ")
 	}
 }
 
 // checkFolderOf looks at the files in the folder of a backup.
-func checkFolderOf(dir *confined.Dir, s *model.State) error {
+func checkFolderOf(dir *confined.Dir, s *model.Backup) error {
 	heads, err := lockHeads(dir, s, false)
 	if err == nil {
 		heads.close()
@@ -232,11 +232,11 @@ func checkFolderOf(dir *confined.Dir, s *model.State) error {
 	return err
 }
 
-func (s *survey) readWhole() error {
-	for i := range s.catalog.States {
-		if state := &s.catalog.States[i]; s.only == nil || s.only[state.Number] {
-			if err := checkFolderOf(s.dir, state); isDamage(err) {
-				s.damage[state.Number] = err
+func (s *verifier) readBackups() error {
+	for i := range s.catalog.Backups {
+		if backup := &s.catalog.Backups[i]; s.only == nil || s.only[backup.Number] {
+			if err := checkFolderOf(s.dir, backup); isDamage(err) {
+				s.damage[backup.Number] = err
 			} else if err != nil {
 				return err
 			}
@@ -246,14 +246,14 @@ func (s *survey) readWhole() error {
 }
 
 // eachVolume opens the layers of one volume at a time, and calls do with its parts from the oldest backup to the newest.
-func (s *survey) eachVolume(do func(number int, parts []part, all chain) error) error {
+func (s *verifier) eachVolume(do func(number int, parts []part, all chain) error) error {
 	byVolume, tops := map[int][]part{}, map[string]*model.Volume{}
-	for i := range s.catalog.States {
-		state := &s.catalog.States[i]
-		for j := range state.Volumes {
-			v := &state.Volumes[j]
-			if tops[v.Layer] = v; s.only == nil || s.only[state.Number] {
-				byVolume[v.Number] = append(byVolume[v.Number], part{state: state, volume: v})
+	for i := range s.catalog.Backups {
+		backup := &s.catalog.Backups[i]
+		for j := range backup.Volumes {
+			v := &backup.Volumes[j]
+			if tops[v.Layer] = v; s.only == nil || s.only[backup.Number] {
+				byVolume[v.Number] = append(byVolume[v.Number], part{backup: backup, volume: v})
 			}
 		}
 	}
@@ -271,7 +271,7 @@ func (s *survey) eachVolume(do func(number int, parts []part, all chain) error) 
 	return nil
 }
 
-func (s *survey) open(p *part, tops map[string]*model.Volume, opened map[string]*layerFiles) {
+func (s *verifier) open(p *part, tops map[string]*model.Volume, opened map[string]*layerFiles) {
 	for i, l := range s.catalog.chainOf(p.volume.Layer) {
 		if i > 0 && p.below == nil {
 			p.below = tops[l.Name]
@@ -319,7 +319,7 @@ func readListed(dir *confined.Dir, listed *layer) (_ *layerFiles, err error) {
 
 // readParts verifies the blocks between from and to. A backup inherits the corruption of its predecessor, except in the
 // blocks that it replaces.
-func (s *survey) readParts(parts []part, from, to int64) error {
+func (s *verifier) readParts(parts []part, from, to int64) error {
 	findings := map[*model.Volume]finding{}
 	for _, p := range parts {
 		f := findings[p.below]
@@ -331,21 +331,21 @@ func (s *survey) readParts(parts []part, from, to int64) error {
 		}
 		switch {
 		case f.broken != nil:
-			s.damage[p.state.Number] = f.broken
+			s.damage[p.backup.Number] = f.broken
 			for _, l := range p.listed {
 				l.IsBroken = true
 			}
-		case len(f.rotten) > 0:
-			s.damage[p.state.Number] = f.rot
+		case len(f.corrupt) > 0:
+			s.damage[p.backup.Number] = f.corruption
 		}
-		if findings[p.volume] = f; p.state == s.catalog.newest() {
+		if findings[p.volume] = f; p.backup == s.catalog.newest() {
 			s.newest[p.volume.Number] = f
 		}
 	}
 	return nil
 }
 
-func (s *survey) readPart(p *part, from, to int64, f *finding) error {
+func (s *verifier) readPart(p *part, from, to int64, f *finding) error {
 	if p.unopened != nil {
 		return p.unopened
 	}
@@ -354,7 +354,7 @@ func (s *survey) readPart(p *part, from, to int64, f *finding) error {
 	}
 	var sum block.Hash
 	if p.below != nil {
-		sum = p.below.Sum
+		sum = p.below.Checksum
 	}
 	toggle := func(next piece) error {
 		if next.IsZero {
@@ -364,38 +364,38 @@ func (s *survey) readPart(p *part, from, to int64, f *finding) error {
 		sum.Toggle(s.stored[:next.Count]...)
 		return err
 	}
-	defer s.pile.empty()
-	err := p.own.walkAhead([]block.Run{{First: from, Count: to - from}}, needs(s.withData), func(next piece) error {
-		for number := next.First; len(f.rotten) > 0 && number < next.End(); number++ {
-			delete(f.rotten, number)
+	defer s.hashQueue.empty()
+	err := p.own.walkPrefetching([]block.Run{{First: from, Count: to - from}}, needs(s.withData), func(next piece) error {
+		for number := next.First; len(f.corrupt) > 0 && number < next.End(); number++ {
+			delete(f.corrupt, number)
 		}
 		s.progress(s.done, max(s.total, s.done))
 		err := errors.Join(context.Cause(s.ctx), s.Alive(), toggle(next))
 		if err == nil && s.withData && !next.IsZero {
 			err = s.readPiece(next, f)
 		}
-		if err == nil && s.withSums {
+		if err == nil && s.withChecksums {
 			err = p.rest.walk(next.First, next.End(), toggle)
 		}
 		return err
 	})
 	if err == nil {
-		err = s.checkPile(f)
+		err = s.checkQueue(f)
 	}
-	if err == nil && s.withSums && sum != p.volume.Sum {
+	if err == nil && s.withChecksums && sum != p.volume.Checksum {
 		return damaged("%s does not have the blocks that were stored", imagePath(p.volume.Layer))
 	}
 	return err
 }
 
 // readPiece reads a piece into the hash queue. s.stored has its hashes.
-func (s *survey) readPiece(p piece, f *finding) error {
-	if !s.pile.hasRoomFor(p) {
-		if err := s.checkPile(f); err != nil {
+func (s *verifier) readPiece(p piece, f *finding) error {
+	if !s.hashQueue.hasRoomFor(p) {
+		if err := s.checkQueue(f); err != nil {
 			return err
 		}
 	}
-	data, stored := s.pile.add(p)
+	data, stored := s.hashQueue.add(p)
 	copy(stored, s.stored[:])
 	s.done += int64(len(data))
 	_, err := p.layer.data.ReadAt(data, p.at)
@@ -407,14 +407,14 @@ func (s *survey) readPiece(p piece, f *finding) error {
 }
 
 // checkQueue records the corrupt blocks of the hash queue, and empties it.
-func (s *survey) checkPile(f *finding) error {
-	defer s.pile.empty()
-	return s.pile.check(func(in *piece, number int64) error {
-		if f.rotten == nil {
-			f.rotten = map[int64]bool{}
+func (s *verifier) checkQueue(f *finding) error {
+	defer s.hashQueue.empty()
+	return s.hashQueue.check(func(in *piece, number int64) error {
+		if f.corrupt == nil {
+			f.corrupt = map[int64]bool{}
 		}
-		if f.rotten[number], f.rot = true, in.misfit(number); len(f.rotten) > mostRotten {
-			return f.rot
+		if f.corrupt[number], f.corruption = true, in.mismatch(number); len(f.corrupt) > mostCorrupt {
+			return f.corruption
 		}
 		return nil
 	})

@@ -23,20 +23,20 @@ func TestDamageIsFoundAndHealed(t *testing.T) {
 		found  []int64
 		blocks int64 // So many blocks does the healing store.
 	}{
-		"a block of the base":         {func(l *lab) { l.rot(1, 3) }, []int64{-1, -2, -3}, 1},
-		"a block of the second layer": {func(l *lab) { l.rot(2, 50) }, []int64{1, -2, -3}, 1},
-		"a block that is hidden":      {func(l *lab) { l.rot(1, 9) }, []int64{-1, 2, 3}, 0},
+		"a block of the base":         {func(l *lab) { l.corruption(1, 3) }, []int64{-1, -2, -3}, 1},
+		"a block of the second layer": {func(l *lab) { l.corruption(2, 50) }, []int64{1, -2, -3}, 1},
+		"a block that is hidden":      {func(l *lab) { l.corruption(1, 9) }, []int64{-1, 2, 3}, 0},
 		"a hash": {func(l *lab) {
-			in, at := l.placeOf(2, 50)
+			in, at := l.offsetOf(2, 50)
 			l.flip(hashesPath(in.Hashes), hashOffset(at), 1)
 		}, []int64{1, -2, -3}, 51},
 		"a table": {func(l *lab) {
-			in, _ := l.placeOf(2, 50)
+			in, _ := l.offsetOf(2, 50)
 			l.flip(imagePath(in.Name), 67*qcow2.ClusterSize+16+15, 1)
 		}, []int64{1, -2, -3}, 51},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, model.Keep{Last: 9})
+			l := newLab(t, model.Retention{Last: 9})
 			l.backUp(1, 0, 10)
 			l.backUp(2, 9, 42)
 			c.damage(l)
@@ -45,11 +45,11 @@ func TestDamageIsFoundAndHealed(t *testing.T) {
 			l.expect(c.found...)
 			l.backUp(3, 0, 1)
 			l.expect(append(c.found, 4)...)
-			if whole := l.do(model.Order{}).LastWhole(); whole.Number != 4 || whole.Changed != c.blocks*block.Size {
+			if whole := l.do(model.Operation{}).LastVerified(); whole.Number != 4 || whole.Changed != c.blocks*block.Size {
 				t.Errorf("the last whole state is %+v", whole)
 			}
 			l.must(qemuCompares(l.path+"/"+l.nameOf(4)+"/volume0.qcow2", l.volume))
-			l.keep = model.Keep{Last: 1}
+			l.keep = model.Retention{Last: 1}
 			l.backUp(4, 1, 1)
 			if l.expect(5); len(l.catalog().Layers) != 1 {
 				t.Errorf("these layers are left: %v", l.catalog().Layers)
@@ -59,49 +59,49 @@ func TestDamageIsFoundAndHealed(t *testing.T) {
 }
 
 // The pass has not come to the block, and the backup is due to go.
-func TestLastWholeStateOutlivesTheRule(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 2})
+func TestLastWholeBackupOutlivesTheRetention(t *testing.T) {
+	l := newLab(t, model.Retention{Last: 2})
 	l.backUp(1, 0, 4)
 	l.backUp(2, 4, 4)
-	l.rot(2, 5)
-	l.do(model.Order{Task: model.Tend, Care: model.Care{Keep: &model.Keep{Last: 1}}})
+	l.corruption(2, 5)
+	l.do(model.Operation{Task: model.Maintain, Maintenance: model.Maintenance{Retention: &model.Retention{Last: 1}}})
 	l.expect(1, -2)
-	if whole := l.do(model.Order{}).LastWhole(); whole.Number != 1 || l.catalog().Format != guardedFormat {
+	if whole := l.do(model.Operation{}).LastVerified(); whole.Number != 1 || l.catalog().Format != guardedFormat {
 		t.Errorf("the last whole state is %+v, and 0.4 must not prune it", whole)
 	}
-	l.keep = model.Keep{Last: 1}
+	l.keep = model.Retention{Last: 1}
 	l.backUp(3, 0, 1)
 	l.expect(3)
 }
 
 func TestFailedCheckLeavesItsMark(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 9})
+	l := newLab(t, model.Retention{Last: 9})
 	l.backUp(1, 0, 4)
 	l.backUp(2, 4, 4)
-	l.rot(1, 1)
+	l.corruption(1, 1)
 	w := l.writer()
-	if listing := l.do(model.Order{Task: model.Suspect, State: "1"}); listing.LastWhole() != nil {
+	if listing := l.do(model.Operation{Task: model.MarkSuspect, Backup: "1"}); listing.LastVerified() != nil {
 		t.Errorf("a state counts as whole: %+v", listing)
 	}
 	l.must(w.Close())
 	l.backUp(3, 9, 1)
 	l.expect(-1, -2, 3)
 
-	l.do(model.Order{Task: model.Suspect}) // This check has failed for a reason that has passed.
+	l.do(model.Operation{Task: model.MarkSuspect}) // This check has failed for a reason that has passed.
 	l.backUp(4, 9, 1)
 	l.expect(-1, -2, 3, 4)
 }
 
 // Merges and new backups do not set the pass back, and each step reads little.
 func TestReadBackIsBounded(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 1})
+	l := newLab(t, model.Retention{Last: 1})
 	for i := range int64(4) {
 		l.volume = l.volume.with(1, i*4096, 2)
 	}
 	l.backUp(1, 0, 1)
-	l.rot(1, 3*4096)
+	l.corruption(1, 3*4096)
 	for step := range 4 {
-		l.do(model.Order{Task: model.Tend, Care: model.Care{ReadBack: 1}})
+		l.do(model.Operation{Task: model.Maintain, Maintenance: model.Maintenance{ReadBack: 1}})
 		if at := l.catalog().ReadBack.Block; step < 3 && at != int64(step+1)*4096 {
 			t.Fatalf("step %d has come to block %d", step, at)
 		}
@@ -113,9 +113,9 @@ func TestReadBackIsBounded(t *testing.T) {
 func (l *lab) as04() {
 	c := l.catalog()
 	c.ReadBack, c.IsTrusted = readBack{}, false
-	for i := range c.States {
-		c.States[i] = model.State{Number: c.States[i].Number, Source: c.States[i].Source, Changed: c.States[i].Changed}
-		l.must(l.dir.Remove(c.States[i].Name() + "/" + recordFile))
+	for i := range c.Backups {
+		c.Backups[i] = model.Backup{Number: c.Backups[i].Number, Source: c.Backups[i].Source, Changed: c.Backups[i].Changed}
+		l.must(l.dir.Remove(c.Backups[i].Name() + "/" + recordFile))
 	}
 	text, err := catalogKind.Encode(c)
 	l.must(err)
@@ -135,7 +135,7 @@ func (l *lab) copy(disk *inode) *lab {
 
 // One byte of one file changes. No backup gives wrong data, none is lost that was still intact, and the backups go on.
 func TestOneChangedByte(t *testing.T) {
-	origin, disk := newLab(t, model.Keep{Last: 9}), newDir()
+	origin, disk := newLab(t, model.Retention{Last: 9}), newDir()
 	origin.dir.Observe = func(c confined.Change) {
 		c.Data = bytes.Clone(c.Data)
 		disk.apply(c)
@@ -153,11 +153,11 @@ func TestOneChangedByte(t *testing.T) {
 	luck := rand.New(rand.NewPCG(*seed, 0))
 	t.Logf("again: go test ./internal/backup/folder -run OneChangedByte -seed %d -bytes %d", *seed, *changedBytes)
 	for _, name := range files {
-		var places []int64 // Nearly all of an image is zeroes that nobody reads.
+		var offsets []int64 // Nearly all of an image is zeroes that nobody reads.
 		for _, c := range disk.find(name).changes {
 			for i, b := range c.data {
 				if b != 0 || i%16 == 15 && i < 512 {
-					places = append(places, c.offset+int64(i))
+					offsets = append(offsets, c.offset+int64(i))
 				}
 			}
 		}
@@ -165,8 +165,8 @@ func TestOneChangedByte(t *testing.T) {
 		if name == catalogFile {
 			tries *= 10
 		}
-		for try := 0; try < tries && len(places) > 0; try++ {
-			l, at, bits := origin.copy(disk), places[luck.IntN(len(places))], byte(1)<<luck.IntN(8)
+		for try := 0; try < tries && len(offsets) > 0; try++ {
+			l, at, bits := origin.copy(disk), offsets[luck.IntN(len(offsets))], byte(1)<<luck.IntN(8)
 			if name == catalogFile {
 				if try%2 == 1 {
 					l.as04()
@@ -176,41 +176,41 @@ func TestOneChangedByte(t *testing.T) {
 				at %= info.Size()
 			}
 			t.Logf("%s, try %d: byte %d changes by %#x", name, try, at, bits)
-			states := l.do(model.Order{}).States
+			backups := l.do(model.Operation{}).Backups
 			if l.flip(name, at, bits); name != catalogFile && luck.IntN(2) == 0 {
 				l.hide()
 			}
-			l.survives(states, name == catalogFile)
+			l.survives(backups, name == catalogFile)
 			l.must(os.RemoveAll(l.path))
 		}
 	}
 }
 
-func (l *lab) survives(states []model.State, isCatalog bool) {
-	var whole []model.State
-	for _, s := range states {
+func (l *lab) survives(backups []model.Backup, isCatalog bool) {
+	var whole []model.Backup
+	for _, s := range backups {
 		if l.restore(s) == nil || isCatalog {
 			whole = append(whole, s)
 		}
 	}
 	err := l.try(5, 7, 1)
 	if isCatalog && err != nil {
-		for _, s := range states {
+		for _, s := range backups {
 			if got, err := readVisible(l.dir, s.Name()); err != nil || len(got.blocks) != len(l.made[s.Time].blocks) {
 				l.Fatalf("%s is lost: %v", s.Name(), err)
 			}
 		}
 		// What a catalog of 0.4 says may also be wrong in a way that only refuses the volume.
-		if _, err := Do(l.Context(), "", l.path, model.Order{Task: model.Repair, Resource: "r0"}, noProgress); err != nil {
+		if _, err := Do(l.Context(), "", l.path, model.Operation{Task: model.Repair, Resource: "r0"}, noProgress); err != nil {
 			return
 		}
 	}
 	l.backUp(6, 8, 1)
-	listing := l.do(model.Order{})
-	if last := listing.LastWhole(); last == nil || !last.Time.Equal(l.now) {
+	listing := l.do(model.Operation{})
+	if last := listing.LastVerified(); last == nil || !last.Time.Equal(l.now) {
 		l.Fatalf("the backup has not become whole: %+v", listing)
 	}
-	for _, s := range listing.States {
+	for _, s := range listing.Backups {
 		if s.Damage == "" {
 			l.must(l.restore(s))
 		}
@@ -224,7 +224,7 @@ func (l *lab) survives(states []model.State, isCatalog bool) {
 
 // A rollback reads no hashes beyond those of the differences. Any other block is given out only after a check of all hashes.
 func TestDifferencesAreReadWithoutTheRest(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 2})
+	l := newLab(t, model.Retention{Last: 2})
 	l.backUp(1, 0, 1000)
 	l.backUp(2, 10, 5)
 	read := func(run block.Run) error {
@@ -236,7 +236,7 @@ func TestDifferencesAreReadWithoutTheRest(t *testing.T) {
 		}
 		return r.ReadRuns(t.Context(), 0, []block.Run{run}, nil)
 	}
-	in, at := l.placeOf(1, 900)
+	in, at := l.offsetOf(1, 900)
 	l.flip(hashesPath(in.Hashes), hashOffset(at), 1)
 	l.must(read(block.Run{First: 10, Count: 5}))
 	for _, run := range []block.Run{{First: 9, Count: 2}, {First: 14, Count: 2}, {First: 20, Count: 1}} {
@@ -244,7 +244,7 @@ func TestDifferencesAreReadWithoutTheRest(t *testing.T) {
 			t.Errorf("%v gives %v", run, err)
 		}
 	}
-	l.rot(1, 12)
+	l.corruption(1, 12)
 	if err := read(block.Run{First: 10, Count: 5}); !errors.Is(err, model.ErrDamaged) {
 		t.Errorf("a corrupt block gives %v", err)
 	}

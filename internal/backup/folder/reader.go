@@ -24,12 +24,12 @@ func List(dir *confined.Dir) (model.Listing, error) {
 	if err != nil {
 		return model.Listing{}, err
 	}
-	l := model.Listing{ID: c.ID, Keep: c.Keep, States: c.States, IsBusy: isBusy, ReadsBack: c.ReadBack.IsOn, ReadBack: c.ReadBack.Ended, IsTouched: !isBusy && isTouched(dir, c)}
+	l := model.Listing{ID: c.ID, Retention: c.Retention, Backups: c.Backups, IsBusy: isBusy, ReadsBack: c.ReadBack.IsOn, ReadBack: c.ReadBack.Ended, IsModified: !isBusy && isModified(dir, c)}
 	// Backups share their blocks, so after one failed check none counts as verified until the next backup has read
 	// them.
-	for i := range l.States {
-		if s := &l.States[i]; len(c.suspects) > 0 {
-			s.Whole, l.ReadsBack = time.Time{}, true
+	for i := range l.Backups {
+		if s := &l.Backups[i]; len(c.suspects) > 0 {
+			s.VerifiedAt, l.ReadsBack = time.Time{}, true
 			if slices.Contains(c.suspects, suspectName(s)) {
 				s.Damage = cmp.Or(s.Damage, "a check has failed")
 			}
@@ -40,30 +40,30 @@ func List(dir *confined.Dir) (model.Listing, error) {
 
 // A Reader reads one backup, which is not removed meanwhile. It changes nothing in the folder.
 type Reader struct {
-	dir   *confined.Dir
-	state model.State
-	heads heads
+	dir    *confined.Dir
+	backup model.Backup
+	heads  heads
 
-	mu     sync.Mutex
-	chains map[int]chain // withChain has opened and checked these, by volume.
-	proofs map[int]proof // DifferencesTo has left these, by volume.
+	mu       sync.Mutex
+	chains   map[int]chain        // withChain has opened and checked these, by volume.
+	verified map[int]verifiedRuns // DifferencesTo has left these, by volume.
 }
 
 // NewReader opens the backup that word names, as for Choose.
 func NewReader(dir *confined.Dir, word string) (*Reader, error) {
-	r := &Reader{dir: dir, chains: map[int]chain{}, proofs: map[int]proof{}}
-	err := whileUnsettled(dir, func(c *catalog) (err error) {
-		if r.state, err = model.Choose(c.States, word); err != nil {
+	r := &Reader{dir: dir, chains: map[int]chain{}, verified: map[int]verifiedRuns{}}
+	err := retryWhileChanging(dir, func(c *catalog) (err error) {
+		if r.backup, err = model.Choose(c.Backups, word); err != nil {
 			return err
 		}
-		if r.heads, err = lockHeads(dir, &r.state, false); errors.Is(err, errInUse) {
-			return fmt.Errorf("the backup %s is being removed: choose another one", r.state.Name())
+		if r.heads, err = lockHeads(dir, &r.backup, false); errors.Is(err, errInUse) {
+			return fmt.Errorf("the backup %s is being removed: choose another one", r.backup.Name())
 		} else if err != nil {
 			return err
 		}
 		// The backup may have been removed between the open of a head and its lock.
 		if c, err = readCatalog(dir); err == nil {
-			_, err = model.Choose(c.States, r.state.Name())
+			_, err = model.Choose(c.Backups, r.backup.Name())
 		}
 		if err != nil {
 			r.heads.close()
@@ -78,7 +78,7 @@ func NewReader(dir *confined.Dir, word string) (*Reader, error) {
 
 // retryWhileChanging retries open for as long as it fails and the catalog keeps changing, because a Writer creates and
 // removes files.
-func whileUnsettled(dir *confined.Dir, open func(*catalog) error) error {
+func retryWhileChanging(dir *confined.Dir, open func(*catalog) error) error {
 	var failure error
 	var before *catalog
 	for tries := 0; ; tries++ {
@@ -97,17 +97,17 @@ func whileUnsettled(dir *confined.Dir, open func(*catalog) error) error {
 }
 
 // Backup describes the backup that is read.
-func (r *Reader) State() model.State { return r.state }
+func (r *Reader) Backup() model.Backup { return r.backup }
 
 // Attachments returns what the sender has stored beside the volumes.
-func (r *Reader) Attachments() (map[string][]byte, error) { return readAttachments(r.dir, &r.state) }
+func (r *Reader) Attachments() (map[string][]byte, error) { return readAttachments(r.dir, &r.backup) }
 
 // Close unlocks the backup.
 func (r *Reader) Close() error {
 	for _, layers := range r.chains {
 		layers.close()
 	}
-	for _, p := range r.proofs {
+	for _, p := range r.verified {
 		p.layers.close()
 	}
 	r.heads.close()
@@ -117,10 +117,10 @@ func (r *Reader) Close() error {
 // Check reads all volumes, and verifies them against their hashes.
 func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
 	var done, total int64
-	for _, v := range r.state.Volumes {
+	for _, v := range r.backup.Volumes {
 		total += v.Size
 	}
-	for _, v := range r.state.Volumes {
+	for _, v := range r.backup.Volumes {
 		err := r.Read(ctx, v.Number, func(b *block.Batch) error {
 			progress(done+min(b.End()*block.Size, v.Size), total)
 			return nil
@@ -136,20 +136,20 @@ func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
 // Read hands the blocks of a volume that have data to take, in ascending order. All others are zeroes. Each batch fits its
 // hashes, but only the end shows whether a block is missing. take must not keep the batch.
 func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) error) error {
-	v := r.state.Volume(volume)
+	v := r.backup.Volume(volume)
 	if v == nil {
-		return fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), volume)
+		return fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.backup.Name(), volume)
 	}
-	g := &gatherer{pile: pile{room: make([]byte, block.PerBatch*block.Size)}, take: func(b *block.Batch) error { return errors.Join(take(b), ctx.Err()) }}
+	g := &gatherer{hashQueue: hashQueue{room: make([]byte, block.PerBatch*block.Size)}, take: func(b *block.Batch) error { return errors.Join(take(b), ctx.Err()) }}
 	err := r.gather(g, v)
 	for before := int64(-1); g.failed == nil && mayBeMerged(err) && g.next > before; err = r.gather(g, v) {
 		before = g.next
 	}
-	if err == nil && g.sum != v.Sum {
+	if err == nil && g.sum != v.Checksum {
 		err = damaged("the blocks are not those that were stored")
 	}
 	if errors.Is(err, model.ErrDamaged) {
-		err = fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
+		err = fmt.Errorf("%s, volume %d: %w", r.backup.Name(), volume, err)
 	}
 	return r.unlessRemoved(err)
 }
@@ -158,8 +158,8 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 // client of a network share may not see our locks, and then merges the layers into a later backup.
 func (r *Reader) unlessRemoved(err error) error {
 	if errors.Is(err, model.ErrDamaged) || isGone(err) {
-		if c, failed := readCatalog(r.dir); failed == nil && c.state(r.state.Number) == nil {
-			return fmt.Errorf("the backup %s has been removed while it was read, because this share passes no locks on. Pin a backup with 'urbdadm backup --pin' first", r.state.Name())
+		if c, failed := readCatalog(r.dir); failed == nil && c.backup(r.backup.Number) == nil {
+			return fmt.Errorf("the backup %s has been removed while it was read, because this share passes no locks on. Pin a backup with 'urbdadm backup --pin' first", r.backup.Name())
 		}
 	}
 	return err
@@ -168,7 +168,7 @@ func (r *Reader) unlessRemoved(err error) error {
 // gather opens the layers of a volume, and gives g the blocks that it has not handed on yet.
 func (r *Reader) gather(g *gatherer, v *model.Volume) error {
 	var layers chain
-	err := whileUnsettled(r.dir, func(*catalog) (err error) {
+	err := retryWhileChanging(r.dir, func(*catalog) (err error) {
 		layers, err = openChain(r.dir, v.Layer)
 		return err
 	})
@@ -181,11 +181,11 @@ func (r *Reader) gather(g *gatherer, v *model.Volume) error {
 
 // A gatherer reads pieces, verifies them against their hashes, and hands them on in batches.
 type gatherer struct {
-	take   func(*block.Batch) error
-	pile   pile
-	sum    block.Hash
-	next   int64 // The blocks below this one have been handed on.
-	failed error // It is that of take.
+	take      func(*block.Batch) error
+	hashQueue hashQueue
+	sum       block.Hash
+	next      int64 // The blocks below this one have been handed on.
+	failed    error // It is that of take.
 }
 
 // mayBeMerged reports whether reopening the layers may fix an error. When a sender on another client has merged an open
@@ -202,8 +202,8 @@ func (g *gatherer) read(layers chain, runs []block.Run) error {
 			left = append(left, block.Run{First: first, Count: run.End() - first})
 		}
 	}
-	g.pile.empty()
-	if err := layers.walkAhead(left, dataAndHashes, g.add); err != nil {
+	g.hashQueue.empty()
+	if err := layers.walkPrefetching(left, dataAndHashes, g.add); err != nil {
 		return err
 	}
 	return g.flush()
@@ -213,12 +213,12 @@ func (g *gatherer) add(p piece) error {
 	if p.IsZero {
 		return nil
 	}
-	if !g.pile.hasRoomFor(p) {
+	if !g.hashQueue.hasRoomFor(p) {
 		if err := g.flush(); err != nil {
 			return err
 		}
 	}
-	err := p.read(g.pile.add(p))
+	err := p.read(g.hashQueue.add(p))
 	if isDamage(err) && !errors.Is(err, model.ErrDamaged) {
 		return damaged("%v", err)
 	}
@@ -226,12 +226,12 @@ func (g *gatherer) add(p piece) error {
 }
 
 func (g *gatherer) flush() error {
-	b := &g.pile.Batch
+	b := &g.hashQueue.Batch
 	if len(b.Runs) == 0 {
 		return nil
 	}
-	defer g.pile.empty()
-	if err := g.pile.check((*piece).misfit); err != nil {
+	defer g.hashQueue.empty()
+	if err := g.hashQueue.check((*piece).mismatch); err != nil {
 		return err
 	}
 	g.sum.Toggle(b.Hashes...)

@@ -44,7 +44,7 @@ func repair(dir *confined.Dir, resource string) error {
 	} else if !errors.Is(err, model.ErrDamaged) && !errors.Is(err, model.ErrNoCatalog) {
 		return err
 	}
-	c, isRuleKnown, err := rebuild(dir, resource)
+	c, isRetentionKnown, err := rebuild(dir, resource)
 	if err != nil {
 		return err
 	}
@@ -52,15 +52,15 @@ func repair(dir *confined.Dir, resource string) error {
 		return damaged("%v. Choose another folder for new backups; qemu-img can read the backups in this one", err)
 	}
 	// The lost retention policy may have been a different one, so the backups that this one would delete are pinned.
-	kept := c.Keep.Kept(c.States)
-	for _, s := range c.States {
-		if !isRuleKnown || !kept[s.Number] {
-			if err := makeNote(dir, holdName(&s, model.Pin)); err != nil {
+	kept := c.Retention.Kept(c.Backups)
+	for _, s := range c.Backups {
+		if !isRetentionKnown || !kept[s.Number] {
+			if err := createMarker(dir, pinName(&s, model.UserPin)); err != nil {
 				return err
 			}
 		}
 	}
-	if err := c.readNotes(dir); err != nil {
+	if err := c.readMarkers(dir); err != nil {
 		return err
 	}
 	if err := c.setAside(dir); err != nil {
@@ -69,7 +69,7 @@ func repair(dir *confined.Dir, resource string) error {
 	return c.write(dir)
 }
 
-func rebuild(dir *confined.Dir, resource string) (c *catalog, isRuleKnown bool, _ error) {
+func rebuild(dir *confined.Dir, resource string) (c *catalog, isRetentionKnown bool, _ error) {
 	names, err := dir.List(".")
 	if err != nil {
 		return nil, false, err
@@ -82,18 +82,18 @@ func rebuild(dir *confined.Dir, resource string) (c *catalog, isRuleKnown bool, 
 			return nil, false, err
 		}
 	}
-	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.State.Number, b.State.Number) })
-	records = slices.CompactFunc(records, func(a, b record) bool { return a.State.Number == b.State.Number })
-	c = &catalog{Format: plainFormat, ID: rand.Text(), Keep: model.DefaultKeep, IsTrusted: true, ReadBack: readBack{IsOn: true}}
+	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.Backup.Number, b.Backup.Number) })
+	records = slices.CompactFunc(records, func(a, b record) bool { return a.Backup.Number == b.Backup.Number })
+	c = &catalog{Format: plainFormat, ID: rand.Text(), Retention: model.DefaultRetention, IsTrusted: true, ReadBack: readBack{IsOn: true}}
 	for _, r := range records {
-		if err := c.adopt(dir, r.State, r.Folder == ""); err != nil && !isDamage(err) {
+		if err := c.adopt(dir, r.Backup, r.Folder == ""); err != nil && !isDamage(err) {
 			return nil, false, err
 		}
-		if isRuleKnown = r.Folder != ""; isRuleKnown {
-			c.ID, c.Keep = r.Folder, r.Keep
+		if isRetentionKnown = r.Folder != ""; isRetentionKnown {
+			c.ID, c.Retention = r.Folder, r.Retention
 		}
 	}
-	return c, isRuleKnown, nil
+	return c, isRetentionKnown, nil
 }
 
 // recordOf reads the record in a folder. If there is none, it makes one from the name and the heads, with no Folder and no sums.
@@ -109,10 +109,10 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 	if err := readStored(dir, recordKind, name+"/"+recordFile, &r); err == nil || !errors.Is(err, model.ErrDamaged) && !errors.Is(err, fs.ErrNotExist) {
 		return r, err
 	}
-	if !stateName().MatchString(name) {
+	if !backupName().MatchString(name) {
 		return r, fmt.Errorf("nothing tells which backup %q is. Give that folder its first name again, or move it elsewhere", name)
 	}
-	s := &r.State
+	s := &r.Backup
 	s.Number, s.Resource = numberOf(name), resource
 	if s.Time, err = time.Parse("2006-01-02T150405Z", name[:18]); err != nil {
 		return r, damaged("%v", err)
@@ -131,7 +131,7 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 }
 
 // adopt lists a backup and its layers, if all of them open. The layers get no stamp, so the next backup reads them.
-func (c *catalog) adopt(dir *confined.Dir, s model.State, needsSums bool) error {
+func (c *catalog) adopt(dir *confined.Dir, s model.Backup, needsChecksums bool) error {
 	var found []layer
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
@@ -139,8 +139,8 @@ func (c *catalog) adopt(dir *confined.Dir, s model.State, needsSums bool) error 
 		if err != nil {
 			return err
 		}
-		if needsSums {
-			v.Sum, err = layers.sum()
+		if needsChecksums {
+			v.Checksum, err = layers.sum()
 		}
 		for _, l := range slices.Backward(layers) {
 			info, statErr := l.data.Stat()
@@ -156,7 +156,7 @@ func (c *catalog) adopt(dir *confined.Dir, s model.State, needsSums bool) error 
 		c.putLayer(l)
 		c.LastLayer = max(c.LastLayer, layerNumber(l.Name))
 	}
-	c.Resource, c.States = s.Resource, append(c.States, s)
+	c.Resource, c.Backups = s.Resource, append(c.Backups, s)
 	return nil
 }
 

@@ -13,20 +13,20 @@ import (
 func TestShare_ReplacedFileIsReadAgain(t *testing.T) {
 	for _, seen := range []error{syscall.ESTALE, fs.ErrNotExist, refuseCatalog(errors.New("its checksum is wrong"))} {
 		reads := 0
-		err := whileReplaced(func() error {
+		err := retryWhileReplaced(func() error {
 			if reads++; reads <= 2 {
 				return seen
 			}
 			return nil
 		})
-		if lasting := whileReplaced(func() error { return seen }); err != nil || lasting != seen {
+		if lasting := retryWhileReplaced(func() error { return seen }); err != nil || lasting != seen {
 			t.Errorf("%v: it gives %v if it passes, and %v if it lasts", seen, err, lasting)
 		}
 	}
 }
 
-func TestShare_RemovedStateIsNoDamage(t *testing.T) {
-	l := newLab(t, model.Keep{Last: 1})
+func TestShare_RemovedBackupIsNoDamage(t *testing.T) {
+	l := newLab(t, model.Retention{Last: 1})
 	l.backUp(1, 0, 9)
 	r, err := NewReader(l.dir, "")
 	l.must(err)

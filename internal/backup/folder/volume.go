@@ -23,15 +23,15 @@ type volumeWriter struct {
 	w *Writer
 	*model.Volume
 
-	old    chain // The layers that the folder had before. Their blocks below stored are valid.
-	stored int64
-	rotten map[int64]bool // These blocks of old have to be sent again.
-	next   int64          // Blocks below this one have been put.
+	old     chain // The layers that the folder had before. Their blocks below stored are valid.
+	stored  int64
+	corrupt map[int64]bool // These blocks of old have to be sent again.
+	next    int64          // Blocks below this one have been put.
 
-	overlay, base       *layerFiles // Either may be nil.
-	overlaySum, baseSum block.Hash  // The exclusive or of the two is the volume's sum.
-	changed             int64       // It is in blocks.
-	checkpointed        time.Time
+	overlay, base                 *layerFiles // Either may be nil.
+	overlayChecksum, baseChecksum block.Hash  // The exclusive or of the two is the volume's sum.
+	changed                       int64       // It is in blocks.
+	checkpointed                  time.Time
 
 	firstPass []*layerFiles // In a second pass: the layers that the first has written, the lowest first. They are closed.
 }
@@ -49,7 +49,7 @@ func (w *Writer) openVolume(volume *model.Volume) (_ *volumeWriter, err error) {
 	switch found := w.findings[v.Number]; {
 	case before != nil && found.broken == nil:
 		v.old, err = openChain(w.dir, before.Layer)
-		v.stored, v.overlaySum, v.rotten = v.old.blocks(), before.Sum, found.rotten
+		v.stored, v.overlayChecksum, v.corrupt = v.old.blocks(), before.Checksum, found.corrupt
 	case begun != nil:
 		if err = v.resume(*begun, size); errors.Is(err, model.ErrDamaged) {
 			v.close()
@@ -72,7 +72,7 @@ func (w *Writer) openVolume(volume *model.Volume) (_ *volumeWriter, err error) {
 
 // reopen returns the writer of a finished volume's second pass.
 func (v *volumeWriter) reopen(volume *model.Volume) (_ *volumeWriter, err error) {
-	next := &volumeWriter{w: v.w, Volume: volume, overlaySum: v.Sum, changed: v.changed, firstPass: v.layers()}
+	next := &volumeWriter{w: v.w, Volume: volume, overlayChecksum: v.Checksum, changed: v.changed, firstPass: v.layers()}
 	if next.old, err = openChain(v.w.dir, next.firstPass[len(next.firstPass)-1].Name); err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func (v *volumeWriter) resume(u unfinished, size int64) (err error) {
 	if err := v.base.sync(); err != nil {
 		return err
 	}
-	v.stored, v.baseSum = u.Blocks, u.Sum
+	v.stored, v.baseChecksum = u.Blocks, u.Checksum
 	v.old, err = openChain(v.w.dir, u.Layer)
 	return err
 }
@@ -160,7 +160,7 @@ func (v *volumeWriter) storedHashes(runs []block.Run) ([]block.Hash, error) {
 		}
 		clear(rest[min(max(v.stored-r.First, 0), r.Count):r.Count]) // A resumed first backup is adding these blocks to old.
 		for i := range r.Count {
-			if v.rotten[r.First+i] {
+			if v.corrupt[r.First+i] {
 				rest[i] = block.Hash{1} // No data have this hash.
 			}
 		}
@@ -197,13 +197,13 @@ func (v *volumeWriter) write(r block.Run, data []byte, hashes []block.Hash) erro
 	}
 	if inOverlay > 0 {
 		err := v.walkStored(r.First, r.End(), func(_ block.Run, old []block.Hash) error {
-			v.overlaySum.Toggle(old...)
+			v.overlayChecksum.Toggle(old...)
 			return nil
 		})
 		if err != nil {
 			return err
 		}
-		v.overlaySum.Toggle(hashes[:inOverlay]...)
+		v.overlayChecksum.Toggle(hashes[:inOverlay]...)
 		if err := v.overlay.write(r.First, data[:inOverlay*block.Size], hashes[:inOverlay]); err != nil {
 			return err
 		}
@@ -211,7 +211,7 @@ func (v *volumeWriter) write(r block.Run, data []byte, hashes []block.Hash) erro
 	if inOverlay == r.Count {
 		return nil
 	}
-	v.baseSum.Toggle(hashes[inOverlay:]...)
+	v.baseChecksum.Toggle(hashes[inOverlay:]...)
 	return v.base.write(r.First+inOverlay, data[inOverlay*block.Size:], hashes[inOverlay:])
 }
 
@@ -222,7 +222,7 @@ func (v *volumeWriter) zero(from, to int64) error {
 			return err
 		}
 		v.changed += r.Count
-		v.overlaySum.Toggle(old...)
+		v.overlayChecksum.Toggle(old...)
 		return v.overlay.zero(r.First, r.End())
 	})
 }
@@ -241,7 +241,7 @@ func (v *volumeWriter) checkpoint() error {
 	c := v.w.catalog
 	c.putLayer(v.base.layer)
 	c.Unfinished = slices.DeleteFunc(c.Unfinished, func(u unfinished) bool { return u.Volume == v.Number })
-	c.Unfinished = append(c.Unfinished, unfinished{v.Number, v.base.Name, v.next, v.baseSum})
+	c.Unfinished = append(c.Unfinished, unfinished{v.Number, v.base.Name, v.next, v.baseChecksum})
 	if c.Resource == "" {
 		c.Resource = v.w.request.Resource
 	}
@@ -255,8 +255,8 @@ func (v *volumeWriter) finish() error {
 	if err := v.zero(block.Count(v.Size), v.stored); err != nil {
 		return err
 	}
-	v.Sum = v.baseSum
-	v.Sum.Toggle(v.overlaySum)
+	v.Checksum = v.baseChecksum
+	v.Checksum.Toggle(v.overlayChecksum)
 	if v.overlay != nil {
 		if err := v.overlay.sync(); err != nil {
 			return err

@@ -81,7 +81,7 @@ func NewWriter(dir *confined.Dir) (_ *Writer, err error) {
 		}
 	}()
 	if w.catalog, err = readCatalog(dir); errors.Is(err, model.ErrNoCatalog) {
-		w.catalog = &catalog{ID: rand.Text(), Keep: model.DefaultKeep, ReadBack: readBack{IsOn: true}}
+		w.catalog = &catalog{ID: rand.Text(), Retention: model.DefaultRetention, ReadBack: readBack{IsOn: true}}
 		err = w.catalog.write(dir)
 	}
 	if err != nil {
@@ -141,7 +141,7 @@ func (w *Writer) step(do func() error) error {
 	}
 	w.isSpent = w.isSpent || err != nil
 	if newest := w.catalog.newest(); errors.Is(err, model.ErrDamaged) && w.request != nil && newest != nil {
-		_ = makeNote(w.dir, suspectName(newest)) // Without the marker, the next backup meets the same corruption and tries again.
+		_ = createMarker(w.dir, suspectName(newest)) // Without the marker, the next backup meets the same corruption and tries again.
 	}
 	if confined.IsFull(err) {
 		return fmt.Errorf("%w. Make room there, or keep fewer backups: 'urbdadm backup --prune FOLDER' takes the options --keep-*", err)
@@ -173,7 +173,7 @@ func (w *Writer) isNewestChanged() bool {
 		return false
 	}
 	for _, v := range newest.Volumes {
-		if !w.isAsLeft(w.catalog.chainOf(v.Layer)...) {
+		if !w.isUnmodified(w.catalog.chainOf(v.Layer)...) {
 			return true
 		}
 	}
@@ -194,8 +194,8 @@ func (w *Writer) Begin(ctx context.Context, q model.Request, progress model.Prog
 			return err
 		}
 		c := w.catalog
-		if q.Keep != nil && *q.Keep != c.Keep {
-			c.Keep = *q.Keep
+		if q.Retention != nil && *q.Retention != c.Retention {
+			c.Retention = *q.Retention
 			if err := w.prune(ctx, progress); err != nil {
 				return err
 			}
@@ -203,8 +203,8 @@ func (w *Writer) Begin(ctx context.Context, q model.Request, progress model.Prog
 		if newest := c.newest(); newest != nil && newest.Damage != "" && !w.mustHeal && !q.Force {
 			return damaged("%s: %s. Find out what has written to the folder. The next backup will be intact again", newest.Name(), newest.Damage)
 		}
-		if len(c.States) >= model.MaxStates {
-			return fmt.Errorf("the folder has %d backups, because some are pinned, in use or have been written to. Unpin or remove those that you do not need", len(c.States))
+		if len(c.Backups) >= model.MaxBackups {
+			return fmt.Errorf("the folder has %d backups, because some are pinned, in use or have been written to. Unpin or remove those that you do not need", len(c.Backups))
 		}
 		q.Volumes = slices.Clone(q.Volumes)
 		w.request, w.isUrgent = &q, q.IsUrgent
@@ -228,7 +228,7 @@ func (w *Writer) beginSecondPass(q model.Request) error {
 	return nil
 }
 
-func (w *Writer) admit(q *model.Request) error { return q.Admit(w.catalog.Resource, w.catalog.States) }
+func (w *Writer) admit(q *model.Request) error { return q.Admit(w.catalog.Resource, w.catalog.Backups) }
 
 // BeginVolume ends the present volume, and begins the next one of the Request. The folder has only zeroes from the block
 // that it returns on, so nothing needs to be compared there.
@@ -293,7 +293,7 @@ func (w *Writer) Put(b *block.Batch) error {
 }
 
 // Commit makes the backup durable, and lists it.
-func (w *Writer) Commit() (s model.State, err error) {
+func (w *Writer) Commit() (s model.Backup, err error) {
 	err = w.step(func() error {
 		if err := w.finishVolume(); err != nil {
 			return err
@@ -302,7 +302,7 @@ func (w *Writer) Commit() (s model.State, err error) {
 			return errOutOfOrder
 		}
 		c := w.catalog
-		s = model.State{Number: c.nextNumber(), Source: w.request.Source}
+		s = model.Backup{Number: c.nextNumber(), Source: w.request.Source}
 		for _, v := range w.finished {
 			s.Changed += v.changed * block.Size
 			if err := v.listLayers(); err != nil {
@@ -312,7 +312,7 @@ func (w *Writer) Commit() (s model.State, err error) {
 		if err := c.publish(w.dir, &s, w.request.Attachments); err != nil {
 			return err
 		}
-		c.Resource, c.States, c.Unfinished = s.Resource, append(c.States, s), nil
+		c.Resource, c.Backups, c.Unfinished = s.Resource, append(c.Backups, s), nil
 		if err := c.write(w.dir); err != nil {
 			return err
 		}
@@ -343,7 +343,7 @@ func (w *Writer) pruneAfter(ctx context.Context, bytes int64, progress model.Pro
 		if err := w.prune(ctx, progress); err != nil {
 			return err
 		}
-		for _, s := range w.catalog.States {
+		for _, s := range w.catalog.Backups {
 			if p.Kept, p.Damage = p.Kept+1, s.Damage; s.Damage != "" {
 				p.Damaged = append(p.Damaged, s.Name())
 			}
@@ -369,7 +369,7 @@ func (w *Writer) Close() (err error) {
 		w.volume.close()
 	}
 	if w.request != nil {
-		_ = w.takeBack() // The next Writer does the same, and says why it cannot.
+		_ = w.discardUncommitted() // The next Writer does the same, and says why it cannot.
 	}
 	w.volume, w.request, w.isSpent = nil, nil, true
 	_ = fillReserve(w.dir) // The next backup is not begun without it.

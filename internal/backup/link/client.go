@@ -45,7 +45,7 @@ type Client struct {
 
 	steps  atomic.Uint64
 	status model.Status
-	state  model.State
+	backup model.Backup
 }
 
 // A waiter waits for one answer, and gets what the server sends before it.
@@ -57,12 +57,12 @@ type waiter struct {
 
 // NewClient talks to a server through two pipes, which it takes over and closes when ctx ends. end is called once when they
 // are closed. It waits for the server, unless that has fallen silent, and may know why the server has ended.
-func NewClient(ctx context.Context, in, out *os.File, patience time.Duration, end func(isSilent bool) error) *Client {
+func NewClient(ctx context.Context, in, out *os.File, timeout time.Duration, end func(isSilent bool) error) *Client {
 	c := &Client{in: in, out: &frameWriter{file: out}, end: end, ended: make(chan struct{}), greeted: make(chan struct{})}
 	c.unwatch = context.AfterFunc(ctx, c.closePipes)
 	go func() {
 		defer close(c.ended)
-		err := c.receive(patience)
+		err := c.receive(timeout)
 		c.closePipes()
 		why := c.end(errors.Is(err, ErrSilent))
 		switch {
@@ -76,7 +76,7 @@ func NewClient(ctx context.Context, in, out *os.File, patience time.Duration, en
 			c.err = err
 		}
 	}()
-	go c.out.beat(patience, c.ended, func() []byte { return binary.BigEndian.AppendUint64(nil, c.steps.Load()) })
+	go c.out.beat(timeout, c.ended, func() []byte { return binary.BigEndian.AppendUint64(nil, c.steps.Load()) })
 	return c
 }
 
@@ -125,15 +125,15 @@ const (
 )
 
 // receive hands the server's frames to their waiters, until that is no longer possible.
-func (c *Client) receive(patience time.Duration) error {
+func (c *Client) receive(timeout time.Duration) error {
 	// ssh may be asking for a password. sshd allows two minutes for that, and the greeting has a little longer.
-	pipe := &patientReader{c.in, patience * 5 / 4}
+	pipe := &timeoutReader{c.in, timeout * 5 / 4}
 	in := &frameReader{in: bufio.NewReader(pipe), limit: maxAnswer}
 	if _, err := awaitGreeting(in.in); err != nil {
 		return err
 	}
 	close(c.greeted)
-	pipe.patience = patience
+	pipe.timeout = timeout
 	var unpacker unpacker
 	for {
 		k, payload, err := in.next()
@@ -143,7 +143,7 @@ func (c *Client) receive(patience time.Duration) error {
 		switch w := c.firstWaiter(k == kindAnswer); {
 		case k == kindFailure:
 			return decodeFailure(payload)
-		case k == kindBeat:
+		case k == kindHeartbeat:
 			if w != nil && w.progress != nil && len(payload) == 16 {
 				w.progress(int64(binary.BigEndian.Uint64(payload)), int64(binary.BigEndian.Uint64(payload[8:])))
 			}

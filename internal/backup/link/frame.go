@@ -37,17 +37,17 @@ const (
 )
 
 // Timeout is how long either side waits for a heartbeat from the other one.
-const Patience = 2 * time.Minute
+const Timeout = 2 * time.Minute
 
 type kind byte
 
 const (
-	kindCall    kind = iota + 1 // The payload is a call, in JSON.
-	kindAnswer                  // The payload is the result of a call in JSON, or the hashes for a comparison.
-	kindFailure                 // The payload is a failure, in JSON.
-	kindCompare                 // The payload is a digest and runs.
-	kindBlocks                  // The payload is a digest, runs, and their data compressed with zstd.
-	kindBeat                    // A heartbeat. The server's has its progress in two numbers, and the client's counts its steps.
+	kindCall      kind = iota + 1 // The payload is a call, in JSON.
+	kindAnswer                    // The payload is the result of a call in JSON, or the hashes for a comparison.
+	kindFailure                   // The payload is a failure, in JSON.
+	kindCompare                   // The payload is a digest and runs.
+	kindBlocks                    // The payload is a digest, runs, and their data compressed with zstd.
+	kindHeartbeat                 // A heartbeat. The server's has its progress in two numbers, and the client's counts its steps.
 )
 
 // The longest payloads. Only an answer may be as long as a catalog, so a receiver never takes more than maxPayload.
@@ -58,17 +58,17 @@ const (
 
 // A call names a method of folder.Writer or folder.Reader, and has its arguments.
 type call struct {
-	Level   release.Level  `json:"level"`
-	Method  string         `json:"method"`
-	Folder  []byte         `json:"folder,omitempty"` // A path need not be UTF-8.
-	State   string         `json:"state,omitempty"`
-	Volume  int            `json:"volume,omitempty"`
-	Request *model.Request `json:"request,omitempty"`
-	Known   string         `json:"known,omitempty"`
-	Order   model.Order    `json:"order,omitzero"`
-	Run     block.Run      `json:"run,omitzero"`   // It is for ReadRange and Extent.
-	Runs    []block.Run    `json:"runs,omitempty"` // They are for ReadRuns, CheckRuns and HashesOf.
-	Digest  block.Hash     `json:"digest,omitzero"`
+	Level     release.Level   `json:"level"`
+	Method    string          `json:"method"`
+	Folder    []byte          `json:"folder,omitempty"` // A path need not be UTF-8.
+	Backup    string          `json:"state,omitempty"`
+	Volume    int             `json:"volume,omitempty"`
+	Request   *model.Request  `json:"request,omitempty"`
+	Known     string          `json:"known,omitempty"`
+	Operation model.Operation `json:"order,omitzero"`
+	Run       block.Run       `json:"run,omitzero"`   // It is for ReadRange and Extent.
+	Runs      []block.Run     `json:"runs,omitempty"` // They are for ReadRuns, CheckRuns and HashesOf.
+	Digest    block.Hash      `json:"digest,omitzero"`
 }
 
 // maxCall bounds the JSON of a call, which takes many times its length when it is decoded.
@@ -100,21 +100,21 @@ func failureOf(err error) []byte {
 // ErrSilent means that the other side has sent nothing within the timeout.
 var ErrSilent = errors.New("the other side has fallen silent")
 
-// patientReader fails when a read gets nothing for too long.
-type patientReader struct {
-	file     *os.File
-	patience time.Duration
+// timeoutReader fails when a read gets nothing for too long.
+type timeoutReader struct {
+	file    *os.File
+	timeout time.Duration
 }
 
-func (r *patientReader) Read(b []byte) (int, error) {
-	_ = r.file.SetReadDeadline(time.Now().Add(r.patience)) // A file without deadlines never waits.
+func (r *timeoutReader) Read(b []byte) (int, error) {
+	_ = r.file.SetReadDeadline(time.Now().Add(r.timeout)) // A file without deadlines never waits.
 	n, err := r.file.Read(b)
-	return n, asSilence(err, r.patience)
+	return n, asSilence(err, r.timeout)
 }
 
-func asSilence(err error, patience time.Duration) error {
+func asSilence(err error, timeout time.Duration) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("%w for %v. Check the network, and repeat the command", ErrSilent, patience)
+		return fmt.Errorf("%w for %v. Check the network, and repeat the command", ErrSilent, timeout)
 	}
 	return err
 }
@@ -150,10 +150,10 @@ func malformed(format string, args ...any) error {
 
 // frameWriter writes whole frames for several goroutines.
 type frameWriter struct {
-	mu       sync.Mutex
-	file     *os.File
-	patience time.Duration // With 0 a write may wait for ever.
-	written  int64
+	mu      sync.Mutex
+	file    *os.File
+	timeout time.Duration // With 0 a write may wait for ever.
+	written int64
 }
 
 func (w *frameWriter) send(k kind, payload []byte) error {
@@ -168,38 +168,38 @@ func (w *frameWriter) send(k kind, payload []byte) error {
 func (w *frameWriter) waitForEver() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.patience = 0
+	w.timeout = 0
 	_ = w.file.SetWriteDeadline(time.Time{}) // A file without deadlines has none to remove.
 }
 
 // write times out only if the other side accepts no byte at all, so a slow link is not mistaken for a dead one.
 func (w *frameWriter) write(b []byte) error {
 	for len(b) > 0 {
-		if w.patience > 0 {
-			_ = w.file.SetWriteDeadline(time.Now().Add(w.patience)) // A file without deadlines never waits.
+		if w.timeout > 0 {
+			_ = w.file.SetWriteDeadline(time.Now().Add(w.timeout)) // A file without deadlines never waits.
 		}
 		n, err := w.file.Write(b)
 		w.written += int64(n)
 		if err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
-			return asSilence(err, w.patience)
+			return asSilence(err, w.timeout)
 		}
 		b = b[n:]
 	}
 	return nil
 }
 
-func beatPeriod(patience time.Duration) time.Duration { return min(time.Second, patience/8) }
+func beatPeriod(timeout time.Duration) time.Duration { return min(time.Second, timeout/8) }
 
 // beat sends heartbeats until stop is closed or a send fails.
-func (w *frameWriter) beat(patience time.Duration, stop <-chan struct{}, payload func() []byte) error {
-	ticker := time.NewTicker(beatPeriod(patience))
+func (w *frameWriter) beat(timeout time.Duration, stop <-chan struct{}, payload func() []byte) error {
+	ticker := time.NewTicker(beatPeriod(timeout))
 	defer ticker.Stop()
 	for {
 		select {
 		case <-stop:
 			return nil
 		case <-ticker.C:
-			if err := w.send(kindBeat, payload()); err != nil {
+			if err := w.send(kindHeartbeat, payload()); err != nil {
 				return err
 			}
 		}

@@ -10,26 +10,26 @@ import (
 // The methods in this file do what those of the same names in package folder do. They end with the context of NewClient.
 
 // Do runs folder.Do on the server.
-func (c *Client) Do(path string, o model.Order, progress model.Progress) (out model.Outcome, err error) {
-	err = c.call(call{Method: "List", Folder: []byte(path), Order: o}, waiter{progress: progress}, &out)
+func (c *Client) Do(path string, o model.Operation, progress model.Progress) (out model.Outcome, err error) {
+	err = c.call(call{Method: "List", Folder: []byte(path), Operation: o}, waiter{progress: progress}, &out)
 	if err != nil {
 		return model.Outcome{}, err
 	}
-	for i := range out.States {
-		if err := checkState(&out.States[i]); err != nil {
+	for i := range out.Backups {
+		if err := checkBackup(&out.Backups[i]); err != nil {
 			return model.Outcome{}, err
 		}
 	}
 	return out, nil
 }
 
-func checkState(s *model.State) error {
+func checkBackup(s *model.Backup) error {
 	if err := s.Check(); err != nil {
 		return malformed("%v", err)
 	}
 	s.Damage = printable(s.Damage)
-	for i := range s.Holds {
-		s.Holds[i] = printable(s.Holds[i])
+	for i := range s.Pins {
+		s.Pins[i] = printable(s.Pins[i])
 	}
 	return nil
 }
@@ -40,7 +40,7 @@ func (c *Client) OpenWriter(path, known string) error {
 	if err != nil || c.status.Newest == nil {
 		return err
 	}
-	return checkState(c.status.Newest)
+	return checkBackup(c.status.Newest)
 }
 
 // Alive records progress, which the next heartbeat reports to the server.
@@ -102,11 +102,11 @@ func (c *Client) Put(b *block.Batch) error {
 }
 
 // Commit runs folder.Writer.Commit on the server.
-func (c *Client) Commit() (s model.State, err error) {
+func (c *Client) Commit() (s model.Backup, err error) {
 	if err := c.call(call{Method: "Commit"}, waiter{}, &s); err != nil {
 		return s, err
 	}
-	return s, checkState(&s)
+	return s, checkBackup(&s)
 }
 
 // Prune runs folder.Writer.Prune on the server.
@@ -120,19 +120,19 @@ func (c *Client) Prune(_ context.Context, progress model.Progress) (p model.Prun
 }
 
 // NewReader runs folder.NewReader on the server.
-func (c *Client) NewReader(path, state string) error {
-	if err := c.call(call{Method: "NewReader", Folder: []byte(path), State: state}, waiter{}, &c.state); err != nil {
+func (c *Client) NewReader(path, backup string) error {
+	if err := c.call(call{Method: "NewReader", Folder: []byte(path), Backup: backup}, waiter{}, &c.backup); err != nil {
 		return err
 	}
-	return checkState(&c.state)
+	return checkBackup(&c.backup)
 }
 
 // Backup describes the backup that NewReader has opened.
-func (c *Client) State() model.State { return c.state }
+func (c *Client) Backup() model.Backup { return c.backup }
 
 // Attachments runs folder.Reader.Attachments on the server.
 func (c *Client) Attachments() (files map[string][]byte, err error) {
-	if c.state.Attached > 0 {
+	if c.backup.Attached > 0 {
 		err = c.call(call{Method: "Attachments"}, waiter{}, &files)
 	}
 	return files, err
@@ -185,5 +185,5 @@ func (c *Client) DifferencesTo(_ context.Context, volume int, base string, found
 	take := func(b *block.Batch) error {
 		return b.Each(func(r block.Run, _ []byte, _ []block.Hash) error { return found(r) })
 	}
-	return c.call(call{Method: "DifferencesTo", Volume: volume, State: base}, waiter{take: take}, nil)
+	return c.call(call{Method: "DifferencesTo", Volume: volume, Backup: base}, waiter{take: take}, nil)
 }

@@ -41,8 +41,8 @@ type server struct {
 // is not empty, the client gets only folders there. in and out have to be in non-blocking mode, or else timeout has no effect.
 // The client has been told of the error that Serve returns, if it still listens. If the disk hangs, Serve leaves a goroutine behind
 // that waits for it, and the process has to end.
-func Serve(in, out *os.File, base string, patience time.Duration) error {
-	s := &server{base: base, out: &frameWriter{file: out, patience: patience}, disk: newStallDetector(patience)}
+func Serve(in, out *os.File, base string, timeout time.Duration) error {
+	s := &server{base: base, out: &frameWriter{file: out, timeout: timeout}, disk: newStallDetector(timeout)}
 	if err := s.out.write(fmt.Appendf(nil, "\n%s%d\n%s", levelStart, release.Current, greeting)); err != nil {
 		return err
 	}
@@ -50,11 +50,11 @@ func Serve(in, out *os.File, base string, patience time.Duration) error {
 	defer cancel()
 	go func() {
 		defer cancel()
-		_ = s.out.beat(patience, ctx.Done(), s.signOfLife) // The next answer fails in the same way.
+		_ = s.out.beat(timeout, ctx.Done(), s.heartbeat) // The next answer fails in the same way.
 	}()
 	ended := make(chan error, 1)
 	go func() {
-		err := s.serve(ctx, &frameReader{in: bufio.NewReader(&patientReader{in, patience}), limit: maxPayload})
+		err := s.serve(ctx, &frameReader{in: bufio.NewReader(&timeoutReader{in, timeout}), limit: maxPayload})
 		ended <- errors.Join(err, s.close()) // The folder is free before the client hears of the end, so that it can try again at once.
 	}()
 	var err error
@@ -86,7 +86,7 @@ func (s *server) progress(done, total int64) {
 	s.total.Store(total)
 }
 
-func (s *server) signOfLife() []byte {
+func (s *server) heartbeat() []byte {
 	s.disk.tick()
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(s.done.Load())), uint64(s.total.Load()))
 }
@@ -99,7 +99,7 @@ func (s *server) serve(ctx context.Context, in *frameReader) error {
 		case err == io.EOF:
 			return nil
 		case err != nil:
-		case k == kindBeat:
+		case k == kindHeartbeat:
 			err = s.noteSteps(payload)
 		case k == kindCall:
 			err = s.answer(ctx, payload)
@@ -166,7 +166,7 @@ func (s *server) answer(ctx context.Context, payload []byte) (err error) {
 	case s.reader != nil:
 		result, err = s.read(ctx, c)
 	default:
-		err = outOfPlace(c)
+		err = unexpectedCall(c)
 	}
 	if err != nil {
 		return err
@@ -178,11 +178,11 @@ func (s *server) answer(ctx context.Context, payload []byte) (err error) {
 	return s.out.send(kindAnswer, payload)
 }
 
-func outOfPlace(c call) error { return malformed("the call %.64q is out of place", c.Method) }
+func unexpectedCall(c call) error { return malformed("the call %.64q is out of place", c.Method) }
 
 func (s *server) open(ctx context.Context, c call) (_ any, err error) {
 	if c.Method != "NewWriter" && c.Method != "NewReader" && c.Method != "List" {
-		return nil, outOfPlace(c)
+		return nil, unexpectedCall(c)
 	}
 	if len(c.Folder) == 0 || len(c.Folder) > MaxPath {
 		return nil, malformed("the name of a folder cannot have %d bytes", len(c.Folder))
@@ -198,13 +198,13 @@ func (s *server) open(ctx context.Context, c call) (_ any, err error) {
 		if s.dir, err = confined.OpenDir(s.base, path, false); err != nil {
 			return nil, err
 		}
-		if s.reader, err = folder.NewReader(s.dir, c.State); err != nil {
+		if s.reader, err = folder.NewReader(s.dir, c.Backup); err != nil {
 			return nil, err
 		}
 		s.out.waitForEver() // A restore accepts no blocks while it zeroes a hole, and a reader blocks no sender.
-		return s.reader.State(), nil
+		return s.reader.Backup(), nil
 	default:
-		return folder.Do(ctx, s.base, path, c.Order, s.progress)
+		return folder.Do(ctx, s.base, path, c.Operation, s.progress)
 	}
 }
 
@@ -221,7 +221,7 @@ func (s *server) write(ctx context.Context, c call) (any, error) {
 	case c.Method == "ReadBackAndPrune":
 		return s.writer.Prune(ctx, s.progress)
 	}
-	return nil, outOfPlace(c)
+	return nil, unexpectedCall(c)
 }
 
 func (s *server) read(ctx context.Context, c call) (any, error) {
@@ -247,13 +247,13 @@ func (s *server) read(ctx context.Context, c call) (any, error) {
 	case "Read":
 		return nil, s.reader.Read(ctx, c.Volume, send)
 	}
-	return nil, outOfPlace(c)
+	return nil, unexpectedCall(c)
 }
 
 // sendDifferences sends the runs as those of zeroes, which have no data.
 func (s *server) sendDifferences(ctx context.Context, c call, send func(*block.Batch) error) error {
 	var b block.Batch
-	err := s.reader.DifferencesTo(ctx, c.Volume, c.State, func(r block.Run) (err error) {
+	err := s.reader.DifferencesTo(ctx, c.Volume, c.Backup, func(r block.Run) (err error) {
 		r.IsZero = true
 		if b.Runs = block.Append(b.Runs, r); len(b.Runs) == block.PerBatch {
 			err, b.Runs = send(&b), b.Runs[:0]

@@ -64,7 +64,7 @@ func serveAll(t testing.TB, base string, input []byte) error {
 	in, out := must(os.Open(dir+"/in")), must(os.Create(dir+"/out"))
 	defer in.Close()
 	defer out.Close()
-	return Serve(in, out, base, Patience)
+	return Serve(in, out, base, Timeout)
 }
 
 func TestInputPastTheLimitsIsRefused(t *testing.T) {
@@ -99,7 +99,7 @@ func TestInputPastTheLimitsIsRefused(t *testing.T) {
 		"a huge volume":        {begin(func(q *model.Request) { q.Volumes[0].Size = 1 << 62 }), "up to 1 PiB"},
 		"a long name":          {begin(func(q *model.Request) { q.Node = strings.Repeat("a", 256) }), "more than 255"},
 		"an escape":            {begin(func(q *model.Request) { q.Resource = "\x1b[2J" }), "control characters"},
-		"many states":          {begin(func(q *model.Request) { q.Keep = &model.Keep{Last: 300, Daily: 300} }), "at most 400"},
+		"many states":          {begin(func(q *model.Request) { q.Retention = &model.Retention{Last: 300, Daily: 300} }), "at most 400"},
 		"behind the end":       {slices.Concat(begun, blocks(1023, 2)), "do not lie between"},
 		"backwards":            {slices.Concat(begun, blocks(5, 2), blocks(6, 1)), "do not lie between"},
 		"many blocks":          {slices.Concat(begun, blocks(0, 257)), "limit of 256"},
@@ -215,7 +215,7 @@ func TestRefusedServerGetsNoCall(t *testing.T) {
 	serverIn, clientOut := pipe(t)
 	clientIn, serverOut := pipe(t)
 	io.WriteString(serverOut, greeting)
-	c := NewClient(t.Context(), clientIn, clientOut, Patience, func(bool) error { return nil })
+	c := NewClient(t.Context(), clientIn, clientOut, Timeout, func(bool) error { return nil })
 	defer c.Close()
 	if err := c.OpenWriter("r0", ""); !release.IsRefusal(err) {
 		t.Errorf("the client gets %v", err)
@@ -227,22 +227,22 @@ func TestRefusedServerGetsNoCall(t *testing.T) {
 
 // A sender that gives way, or waits for an answer of its user, has not vanished.
 func TestIdleSidesGiveSignsOfLife(t *testing.T) {
-	const patience = time.Minute
+	const timeout = time.Minute
 	theirIn, clientOut := pipe(t)
 	clientIn, _ := pipe(t)
-	c := NewClient(t.Context(), clientIn, clientOut, patience, func(bool) error { return nil })
+	c := NewClient(t.Context(), clientIn, clientOut, timeout, func(bool) error { return nil })
 	context.AfterFunc(t.Context(), func() { c.Close() })
 
 	serverIn, ourOut := pipe(t)
 	ourIn, serverOut := pipe(t)
 	ended := make(chan error)
-	go func() { ended <- Serve(serverIn, serverOut, "", patience) }()
+	go func() { ended <- Serve(serverIn, serverOut, "", timeout) }()
 	fromServer := bufio.NewReader(ourIn)
 	if told, err := awaitGreeting(fromServer); err != nil || told != release.Current {
 		t.Fatal(told, err)
 	}
 	for _, in := range []*bufio.Reader{bufio.NewReader(theirIn), fromServer} {
-		if k, _, err := (&frameReader{in: in, limit: maxPayload}).next(); k != kindBeat {
+		if k, _, err := (&frameReader{in: in, limit: maxPayload}).next(); k != kindHeartbeat {
 			t.Errorf("an idle side sends kind %d (%v)", k, err)
 		}
 	}

@@ -34,7 +34,7 @@ func Dial(ctx context.Context, host string, stderr io.Writer) (*Client, error) {
 		ourOut.Close()
 		return nil, err
 	}
-	return NewClient(ctx, ourIn, ourOut, Patience, func(isSilent bool) error { return awaitEnd(ssh, host, isSilent) }), nil
+	return NewClient(ctx, ourIn, ourOut, Timeout, func(isSilent bool) error { return awaitEnd(ssh, host, isSilent) }), nil
 }
 
 // awaitEnd gives the server some time to note how far it has come, and explains the exit code of ssh.

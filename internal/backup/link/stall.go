@@ -25,8 +25,8 @@ type stallDetector struct {
 }
 
 // newStallDetector allows more time than the link's timeout, because a flush to a slow disk is one long wait.
-func newStallDetector(patience time.Duration) *stallDetector {
-	return &stallDetector{stalled: make(chan error, 1), timeout: patience * 5 / 2, period: beatPeriod(patience)}
+func newStallDetector(timeout time.Duration) *stallDetector {
+	return &stallDetector{stalled: make(chan error, 1), timeout: timeout * 5 / 2, period: beatPeriod(timeout)}
 }
 
 // tick is called for each heartbeat.

@@ -19,7 +19,7 @@ func TestServerReportsADiskThatHangs(t *testing.T) {
 	defer cancel()
 	clientOut.Write(calls(call{Method: "NewReader", Folder: []byte(path)})) // The server finds this call however late the client starts.
 	go Serve(serverIn, serverOut, "", 200*time.Millisecond)
-	c := NewClient(ctx, clientIn, clientOut, Patience, func(bool) error { return nil })
+	c := NewClient(ctx, clientIn, clientOut, Timeout, func(bool) error { return nil })
 	defer c.Close()
 	if err := c.NewReader(path, ""); err == nil || !strings.Contains(err.Error(), "disk has not answered") {
 		t.Errorf("the client gets: %v", err)

@@ -31,52 +31,52 @@ type Source struct {
 
 // A Volume is one volume of a backup.
 type Volume struct {
-	Number  int          `json:"number"`
-	Size    int64        `json:"size"` // It is in bytes.
-	Lineage view.Lineage `json:"lineage"`
+	Number      int              `json:"number"`
+	Size        int64            `json:"size"` // It is in bytes.
+	Generations view.Generations `json:"lineage"`
 
 	// The folder engine sets the remaining fields.
-	Layer string     `json:"layer"`
-	Sum   block.Hash `json:"sum"` // The XOR of the hashes of all blocks.
+	Layer    string     `json:"layer"`
+	Checksum block.Hash `json:"sum"` // The XOR of the hashes of all blocks.
 }
 
 // A Backup has all volumes of a resource as they were at one instant. Flags and stored keys call it a "state".
-type State struct {
+type Backup struct {
 	Number int64 `json:"number"` // The backups of a folder are counted from 1.
 	Source
 	Changed int64 `json:"changed"` // The bytes in which it differed from the backup before.
 
-	Attached int       `json:"attached,omitempty"` // The number of its attachments.
-	Whole    time.Time `json:"whole,omitzero"`     // When it was last found intact. It is zero before that, and after corruption.
-	Damage   string    `json:"damage,omitempty"`   // What is known to be wrong with it.
+	Attached   int       `json:"attached,omitempty"` // The number of its attachments.
+	VerifiedAt time.Time `json:"whole,omitzero"`     // When it was last found intact. It is zero before that, and after corruption.
+	Damage     string    `json:"damage,omitempty"`   // What is known to be wrong with it.
 
 	// A folder derives these two from its file names, and ignores the catalog's copy.
-	Holds   []string `json:"holds,omitempty"`   // The holders of its pins, such as UserPin.
+	Pins    []string `json:"holds,omitempty"`   // The holders of its pins, such as UserPin.
 	Renamed string   `json:"renamed,omitempty"` // A folder of another name that has the backup's heads.
 }
 
 // UserPin is the holder of the pins that "urbdadm backup --pin" adds.
-const Pin = "pin"
+const UserPin = "pin"
 
-// IsHeld reports whether something other than the retention policy keeps the backup.
-func (s *State) IsHeld() bool { return len(s.Holds) > 0 || s.Renamed != "" }
+// IsPinned reports whether something other than the retention policy keeps the backup.
+func (s *Backup) IsPinned() bool { return len(s.Pins) > 0 || s.Renamed != "" }
 
-func lastWhole(states []State) *State {
-	for i, s := range slices.Backward(states) {
-		if !s.Whole.IsZero() && s.Damage == "" {
-			return &states[i]
+func lastVerified(backups []Backup) *Backup {
+	for i, s := range slices.Backward(backups) {
+		if !s.VerifiedAt.IsZero() && s.Damage == "" {
+			return &backups[i]
 		}
 	}
 	return nil
 }
 
 // Name returns the backup's name, which is made of its time and its number.
-func (s *State) Name() string {
+func (s *Backup) Name() string {
 	return fmt.Sprintf("%s-%d", s.Time.UTC().Format("2006-01-02T150405Z"), s.Number)
 }
 
 // Volume returns the volume that has a number, or nil. s may be nil.
-func (s *State) Volume(number int) *Volume {
+func (s *Backup) Volume(number int) *Volume {
 	for i := 0; s != nil && i < len(s.Volumes); i++ {
 		if s.Volumes[i].Number == number {
 			return &s.Volumes[i]
@@ -87,19 +87,19 @@ func (s *State) Volume(number int) *Volume {
 
 // Choose returns the backup that has word as its name, its number or the name of its snapshot. The empty word selects
 // the newest backup.
-func Choose(states []State, word string) (State, error) {
-	if len(states) == 0 {
-		return State{}, fmt.Errorf("there is no complete backup yet: run 'urbdadm backup' to its end")
+func Choose(backups []Backup, word string) (Backup, error) {
+	if len(backups) == 0 {
+		return Backup{}, fmt.Errorf("there is no complete backup yet: run 'urbdadm backup' to its end")
 	}
 	if word == "" {
-		return states[len(states)-1], nil
+		return backups[len(backups)-1], nil
 	}
-	for _, s := range slices.Backward(states) { // In a repository, the backups of two senders may have one number, and even one name.
+	for _, s := range slices.Backward(backups) { // In a repository, the backups of two senders may have one number, and even one name.
 		if s.Name() == word || s.Renamed == word || strconv.FormatInt(s.Number, 10) == word || slices.Contains(s.Snapshots(), word) {
 			return s, nil
 		}
 	}
-	return State{}, fmt.Errorf("there is no backup or snapshot %.64q: 'urbdadm backup --list' shows the backups", word)
+	return Backup{}, fmt.Errorf("there is no backup or snapshot %.64q: 'urbdadm backup --list' shows the backups", word)
 }
 
 // Check returns an error if the source exceeds the limits.
@@ -122,7 +122,7 @@ func (s *Source) Check() error {
 			return fmt.Errorf("the number of volume %d is out of order, or above %d", v.Number, maxNumber)
 		case v.Size <= 0 || v.Size > block.MaxVolume || v.Size%512 != 0:
 			return fmt.Errorf("volume %d has %d bytes, and a backup takes whole sectors up to 1 PiB", v.Number, v.Size)
-		case len(v.Lineage.Ancestors) > maxAncestors:
+		case len(v.Generations.Ancestors) > maxAncestors:
 			return fmt.Errorf("volume %d has more than %d earlier generations", v.Number, maxAncestors)
 		}
 		last = v.Number
@@ -131,7 +131,7 @@ func (s *Source) Check() error {
 }
 
 // follows returns nil if s may be stored as the backup after newest.
-func (s *Source) follows(newest *State) error {
+func (s *Source) follows(newest *Backup) error {
 	const wayOut = "Choose another folder, or add --force if this one is to take these data as its next backup"
 	isShared := false
 	for _, v := range s.Volumes {
@@ -140,7 +140,7 @@ func (s *Source) follows(newest *State) error {
 			continue
 		}
 		isShared = true
-		switch v.Lineage.To(stored.Lineage) {
+		switch v.Generations.To(stored.Generations) {
 		case view.Precedes:
 			return fmt.Errorf("%w: volume %d is of an earlier generation than in %s. Run the backup on a node that has the current data. If none has them any more, add --force", ErrOlder, v.Number, newest.Name())
 		case view.Diverges:

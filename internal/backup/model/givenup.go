@@ -16,17 +16,17 @@ import (
 const GivenUp = "given-up"
 
 // IsGivenUp reports whether the backup is pinned by GivenUp.
-func (s *State) IsGivenUp() bool { return slices.Contains(s.Holds, GivenUp) }
+func (s *Backup) IsGivenUp() bool { return slices.Contains(s.Pins, GivenUp) }
 
 // IsAheadOf reports whether the backup is a copy of these volumes, and has a generation that they lack. s may be nil.
-func (s *State) IsAheadOf(volumes []Volume) (isAhead bool) {
+func (s *Backup) IsAheadOf(volumes []Volume) (isAhead bool) {
 	for _, v := range volumes {
 		if stored := s.Volume(v.Number); stored != nil {
-			kinship := v.Lineage.To(stored.Lineage)
-			if kinship == view.Unrelated {
+			relation := v.Generations.To(stored.Generations)
+			if relation == view.Unrelated {
 				return false
 			}
-			isAhead = isAhead || kinship != view.Follows
+			isAhead = isAhead || relation != view.Follows
 		}
 	}
 	return isAhead
@@ -34,10 +34,10 @@ func (s *State) IsAheadOf(volumes []Volume) (isAhead bool) {
 
 // isContinuedBy reports whether all the volumes descend from the backup. One is not enough, because both sides share
 // the generation of a volume that neither has written to.
-func (s *State) isContinuedBy(volumes []Volume) (isShared bool) {
+func (s *Backup) isContinuedBy(volumes []Volume) (isShared bool) {
 	for _, v := range volumes {
 		if stored := s.Volume(v.Number); stored != nil {
-			if its := stored.Lineage.Current; v.Lineage.Current != its && !slices.Contains(v.Lineage.Ancestors, its) {
+			if its := stored.Generations.Current; v.Generations.Current != its && !slices.Contains(v.Generations.Ancestors, its) {
 				return false
 			}
 			isShared = true
@@ -47,8 +47,8 @@ func (s *State) isContinuedBy(volumes []Volume) (isShared bool) {
 }
 
 // RefuseGivenUp returns an error if the volumes descend from a backup that has been given up.
-func RefuseGivenUp(states []State, volumes []Volume) error {
-	for _, s := range states {
+func RefuseGivenUp(backups []Backup, volumes []Volume) error {
+	for _, s := range backups {
 		if s.IsGivenUp() && s.isContinuedBy(volumes) {
 			return fmt.Errorf("%w: the cluster has removed %s, and has gone on without the writes of its backup %s, which this node has. "+
 				"Run 'urbdadm destroy' on a removed node. If these data are to count after all, run 'urbdadm backup --unpin %d' with the folder", ErrForeign, s.Node, s.Name(), s.Number)

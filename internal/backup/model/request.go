@@ -16,16 +16,16 @@ const MaxRuns = 2048
 
 // Status is what a sender has to know before it opens its view.
 type Status struct {
-	ID     string `json:"id"`
-	Newest *State `json:"newest"` // It is nil if there is no backup yet. It has no Mark if the sender has to read everything.
+	ID     string  `json:"id"`
+	Newest *Backup `json:"newest"` // It is nil if there is no backup yet. It has no Mark if the sender has to read everything.
 }
 
 // A Request asks a destination to accept a new backup.
 type Request struct {
 	Source
-	Keep    *Keep `json:"keep"`              // If not nil, it replaces the retention policy.
-	Force   bool  `json:"force"`             // Accept the backup even if it is older, or of another volume.
-	AnyDate bool  `json:"anyDate,omitempty"` // Accept the backup even if the newest one has a later date.
+	Retention *Retention `json:"keep"`              // If not nil, it replaces the retention policy.
+	Force     bool       `json:"force"`             // Accept the backup even if it is older, or of another volume.
+	AnyDate   bool       `json:"anyDate,omitempty"` // Accept the backup even if the newest one has a later date.
 
 	Snapshot string `json:"-"`                // The name of the snapshot, if any. A folder gets it afterwards, as a pin.
 	IsUrgent bool   `json:"urgent,omitempty"` // A user is waiting, so Prune does not verify earlier backups.
@@ -55,12 +55,12 @@ func (q *Request) CheckAttachments() error {
 
 // Admit returns nil if a destination may accept the backup. resource is the name that the destination has recorded, or
 // "". The newest backup is last.
-func (q *Request) Admit(resource string, states []State) error {
+func (q *Request) Admit(resource string, backups []Backup) error {
 	if err := q.Check(); err != nil {
 		return err
 	}
-	if q.Keep != nil {
-		if err := q.Keep.Check(); err != nil {
+	if q.Retention != nil {
+		if err := q.Retention.Check(); err != nil {
 			return err
 		}
 	}
@@ -72,13 +72,13 @@ func (q *Request) Admit(resource string, states []State) error {
 		return nil
 	case resource != "" && resource != q.Resource && !slices.Contains(q.FormerNames, resource):
 		return fmt.Errorf("%w: it has the resource %q. Choose another folder, or add --force if the resource has been renamed", ErrForeign, resource)
-	case len(states) == 0:
+	case len(backups) == 0:
 		return nil
 	}
-	if err := RefuseGivenUp(states, q.Volumes); err != nil {
+	if err := RefuseGivenUp(backups, q.Volumes); err != nil {
 		return err
 	}
-	newest := &states[len(states)-1]
+	newest := &backups[len(backups)-1]
 	switch {
 	case newest.Name() == q.Origin, newest.IsGivenUp() && newest.IsAheadOf(q.Volumes):
 		return nil

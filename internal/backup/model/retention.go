@@ -10,14 +10,14 @@ import (
 const (
 	// MaxKept limits the backups that a Retention may keep, and so the length of a chain of layers.
 	MaxKept = 400
-	// MaxStates leaves room for backups that stay because they are pinned or in use.
-	MaxStates = MaxKept + 50
+	// MaxBackups leaves room for backups that stay because they are pinned or in use.
+	MaxBackups = MaxKept + 50
 )
 
 // Retention is a retention policy. Last is the number of newest backups to keep. Each other field is a number of
 // minutes, hours, days, weeks or months in UTC, of which the last backup is kept. Periods without a backup are not
 // counted. The newest backup is always kept.
-type Keep struct {
+type Retention struct {
 	Last     int `json:"last"`
 	Minutely int `json:"minutely,omitempty"`
 	Hourly   int `json:"hourly"`
@@ -27,12 +27,12 @@ type Keep struct {
 }
 
 // DefaultRetention applies to a destination that has not been given a policy.
-var DefaultKeep = Keep{Last: 3, Daily: 7}
+var DefaultRetention = Retention{Last: 3, Daily: 7}
 
 // RetentionFor returns the default policy of a schedule with the given period. It uses those of minutes, hours and days
 // that are longer than the period.
-func KeepFor(period time.Duration) Keep {
-	k := DefaultKeep
+func RetentionFor(period time.Duration) Retention {
+	k := DefaultRetention
 	if period < 24*time.Hour {
 		k.Hourly = 24
 	}
@@ -43,7 +43,7 @@ func KeepFor(period time.Duration) Keep {
 }
 
 // Check returns an error if the policy keeps too many backups.
-func (k Keep) Check() error {
+func (k Retention) Check() error {
 	counts := []int{k.Last, k.Minutely, k.Hourly, k.Daily, k.Weekly, k.Monthly}
 	sum := 0
 	for _, n := range counts {
@@ -55,7 +55,7 @@ func (k Keep) Check() error {
 }
 
 // String returns the command-line options that set the policy.
-func (k Keep) String() string {
+func (k Retention) String() string {
 	minutely := ""
 	if k.Minutely > 0 {
 		minutely = fmt.Sprintf(" --keep-minutely %d", k.Minutely)
@@ -65,14 +65,14 @@ func (k Keep) String() string {
 
 // Needed returns the numbers of the backups that must stay: those that the policy keeps, the pinned ones, and the last
 // verified one. A corrupt backup never displaces an intact one.
-func (k Keep) Needed(states []State) map[int64]bool {
-	needed := k.Kept(states)
-	maps.Copy(needed, k.Kept(slices.DeleteFunc(slices.Clone(states), func(s State) bool { return s.Damage != "" })))
-	if whole := lastWhole(states); whole != nil {
+func (k Retention) Needed(backups []Backup) map[int64]bool {
+	needed := k.Kept(backups)
+	maps.Copy(needed, k.Kept(slices.DeleteFunc(slices.Clone(backups), func(s Backup) bool { return s.Damage != "" })))
+	if whole := lastVerified(backups); whole != nil {
 		needed[whole.Number] = true
 	}
-	for _, s := range states {
-		if s.IsHeld() {
+	for _, s := range backups {
+		if s.IsPinned() {
 			needed[s.Number] = true
 		}
 	}
@@ -80,17 +80,17 @@ func (k Keep) Needed(states []State) map[int64]bool {
 }
 
 // Kept returns the numbers of the backups that the policy alone keeps. The backups are sorted from the oldest to the newest.
-func (k Keep) Kept(states []State) map[int64]bool {
-	byFormat := func(layout string) func(*State) string {
-		return func(s *State) string { return s.Time.UTC().Format(layout) }
+func (k Retention) Kept(backups []Backup) map[int64]bool {
+	byFormat := func(layout string) func(*Backup) string {
+		return func(s *Backup) string { return s.Time.UTC().Format(layout) }
 	}
-	byWeek := func(s *State) string { return fmt.Sprint(s.Time.UTC().ISOWeek()) }
+	byWeek := func(s *Backup) string { return fmt.Sprint(s.Time.UTC().ISOWeek()) }
 	kept := map[int64]bool{}
-	for _, rule := range []struct {
+	for _, bucket := range []struct {
 		count  int
-		period func(*State) string
+		period func(*Backup) string
 	}{
-		{max(k.Last, 1), (*State).Name},
+		{max(k.Last, 1), (*Backup).Name},
 		{k.Minutely, byFormat(time.DateOnly + " 15:04")},
 		{k.Hourly, byFormat(time.DateOnly + " 15")},
 		{k.Daily, byFormat(time.DateOnly)},
@@ -98,9 +98,9 @@ func (k Keep) Kept(states []State) map[int64]bool {
 		{k.Monthly, byFormat("2006-01")},
 	} {
 		seen := map[string]bool{}
-		for i := len(states) - 1; i >= 0 && len(seen) < rule.count; i-- {
-			if period := rule.period(&states[i]); !seen[period] {
-				seen[period], kept[states[i].Number] = true, true
+		for i := len(backups) - 1; i >= 0 && len(seen) < bucket.count; i-- {
+			if period := bucket.period(&backups[i]); !seen[period] {
+				seen[period], kept[backups[i].Number] = true, true
 			}
 		}
 	}

@@ -33,8 +33,8 @@ func SnapshotOf(holder string) (name string, isSnapshot bool) {
 }
 
 // Snapshots returns the names under which the backup is a snapshot.
-func (s *State) Snapshots() (names []string) {
-	for _, holder := range s.Holds {
+func (s *Backup) Snapshots() (names []string) {
+	for _, holder := range s.Pins {
 		if name, isSnapshot := SnapshotOf(holder); isSnapshot {
 			names = append(names, name)
 		}
@@ -46,12 +46,12 @@ func (s *State) Snapshots() (names []string) {
 // that the retention policy keeps.
 func (l Listing) CheckNewSnapshot(name string) error {
 	const spare = 10 // It is for the backups that restores have pinned, or in use.
-	if s, err := Choose(l.States, name); err == nil {
+	if s, err := Choose(l.Backups, name); err == nil {
 		return fmt.Errorf("the backup %s has the name %s already. Choose another name, or delete that snapshot first", s.Name(), name)
 	}
-	k := l.Keep
-	room := MaxStates - spare - (k.Last + k.Minutely + k.Hourly + k.Daily + k.Weekly + k.Monthly)
-	if held := slices.DeleteFunc(slices.Clone(l.States), func(s State) bool { return !s.IsHeld() }); len(held) >= room {
+	k := l.Retention
+	room := MaxBackups - spare - (k.Last + k.Minutely + k.Hourly + k.Daily + k.Weekly + k.Monthly)
+	if held := slices.DeleteFunc(slices.Clone(l.Backups), func(s Backup) bool { return !s.IsPinned() }); len(held) >= room {
 		return fmt.Errorf("%d backups are snapshots or pinned, and the retention policy leaves room for no more. Delete one first", len(held))
 	}
 	return nil

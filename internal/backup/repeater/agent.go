@@ -16,19 +16,19 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/backup/restic"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/release"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // step is what a node is asked to do.
 type step string
 
 const (
-	stepLook    step = "look"
+	stepStatus  step = "look"
 	stepKeys    step = "keys"  // Return the keys of the repository, for a new node.
 	stepCheck   step = "check" // Check whether the unit could follow Schedule.
 	stepMake    step = "make"  // Make the folder of Schedule, unless it is there.
@@ -70,7 +70,7 @@ func Handler() remote.Handler {
 			return err
 		}
 		err := q.do(context.Background(), r)
-		r.describe(farcopy.Look(q.Resource))
+		r.describe(farcopy.Read(q.Resource))
 		return err
 	})
 }
@@ -80,7 +80,7 @@ func (r *reply) describe(b *farcopy.Backup) {
 	case b == nil:
 	case b.Unreadable != nil:
 		r.Schedule, r.Unreadable = &farcopy.Schedule{}, b.Unreadable.Error()
-	case b.IsAtWork:
+	case b.IsRunning:
 		r.Schedule, r.Report = &b.Schedule, &peerReport{Status: b.Status, Date: time.Now()}
 	default:
 		r.Schedule = &b.Schedule
@@ -91,16 +91,16 @@ func (q *request) do(ctx context.Context, r *reply) (err error) {
 	switch {
 	case q.Schedule != nil && q.Schedule.Check() != nil:
 		return q.Schedule.Check()
-	case q.Step == stepLook:
+	case q.Step == stepStatus:
 		return nil
 	case q.Step == stepKeys:
-		h, _, err := farcopy.HomeOf(q.Resource)
+		h, _, err := farcopy.DestinationOf(q.Resource)
 		if h != nil {
 			r.Keys = h.Keys
 		}
 		return err
 	case q.Step == stepCheck && q.Schedule != nil:
-		running, _ := promoter.Look(q.Resource) // A resource that is down takes no folder over.
+		running, _ := promoter.LoadResource(q.Resource) // A resource that is down takes no folder over.
 		r.Origin = originOf(running)
 		r.Listing, err = q.check(ctx)
 		return err
@@ -115,10 +115,10 @@ func (q *request) do(ctx context.Context, r *reply) (err error) {
 	return fmt.Errorf("the step %q is unknown", q.Step)
 }
 
-func (q *request) place() (backup.Place, error) {
-	place, err := backup.ParsePlace(q.Schedule.Folder)
-	place.Keys = q.Keys
-	return place, err
+func (q *request) destination() (backup.Destination, error) {
+	destination, err := backup.ParseDestination(q.Schedule.Folder)
+	destination.Keys = q.Keys
+	return destination, err
 }
 
 // check lists the destination as the unit would. It returns nil for a folder that does not exist yet.
@@ -129,20 +129,20 @@ func (q *request) check(ctx context.Context) (*model.Listing, error) {
 		return nil, fmt.Errorf("the unit %s is %s. --every needs the units of urbd's package. Install that, or repeat the backup with cron",
 			unit[0].Name, unit[0].LoadState)
 	}
-	place, err := q.place()
+	destination, err := q.destination()
 	if err != nil {
 		return nil, err
 	}
-	if place.Restic != "" {
+	if destination.Restic != "" {
 		if _, err := restic.CheckMachine(); err != nil {
 			return nil, fmt.Errorf("%w. Install the packages restic and fuse3 on each node with a disk", err)
 		}
 	}
-	l, err := within(ctx, make(chan struct{}, 1), func(ctx context.Context) (model.Listing, error) { return list(ctx, place) })
-	old := farcopy.Look(q.Resource)
+	l, err := pollWithTimeout(ctx, make(chan struct{}, 1), func(ctx context.Context) (model.Listing, error) { return list(ctx, destination) })
+	old := farcopy.Read(q.Resource)
 	if old != nil && old.Folder == q.Schedule.Folder && !q.Anew && (old.FolderID != "" || !old.Status.Newest.IsZero()) {
 		if errors.Is(err, errVanished) || err == nil && checkIsBound(&old.Schedule, &l) != nil {
-			return nil, fmt.Errorf("%s: %w", place, vanished(q.Resource, q.Schedule))
+			return nil, fmt.Errorf("%s: %w", destination, vanished(q.Resource, q.Schedule))
 		}
 	}
 	switch {
@@ -154,7 +154,7 @@ func (q *request) check(ctx context.Context) (*model.Listing, error) {
 		return nil, err
 	}
 	if err := checkIsOwn(q.Resource, &l); err != nil {
-		return nil, fmt.Errorf("%s: %w", place, err)
+		return nil, fmt.Errorf("%s: %w", destination, err)
 	}
 	return &l, nil
 }
@@ -162,12 +162,12 @@ func (q *request) check(ctx context.Context) (*model.Listing, error) {
 // checkIsOwn returns an error if the newest backup is of another resource. Only a node with good disks also checks the
 // generations.
 func checkIsOwn(resource string, l *model.Listing) error {
-	if len(l.States) == 0 {
+	if len(l.Backups) == 0 {
 		return nil
 	}
-	newest, own := &l.States[len(l.States)-1], kin{resource: resource}
-	r, _ := promoter.Look(resource) // The unit of a node that is down sends nothing.
-	if own.learn(r, time.Now()); !standingOf(r).isFit {
+	newest, own := &l.Backups[len(l.Backups)-1], identity{resource: resource}
+	r, _ := promoter.LoadResource(resource) // The unit of a node that is down sends nothing.
+	if own.update(r, time.Now()); !fitnessOf(r).isFit {
 		own.nodes = []string{newest.Node}
 	}
 	return own.claims(newest)
@@ -177,9 +177,9 @@ func (q *request) makeFolder(ctx context.Context) (*model.Listing, error) {
 	if l, err := q.check(ctx); l != nil || err != nil {
 		return l, err
 	}
-	place, _ := q.place() // check has done the same.
-	id, err := place.Create(ctx, io.Discard)
-	return &model.Listing{ID: id, Keep: model.DefaultKeep}, err
+	destination, _ := q.destination() // check has done the same.
+	id, err := destination.Create(ctx, io.Discard)
+	return &model.Listing{ID: id, Retention: model.DefaultRetention}, err
 }
 
 // install does not interrupt a backup that is under way, unless the schedule changes or the unit has an error.
@@ -191,16 +191,16 @@ func (q *request) install(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if s.FolderID, status.Owed = l.ID, 1; len(l.States) > 0 {
-			status.Owed += l.States[len(l.States)-1].Number
+		if s.FolderID, status.Owed = l.ID, 1; len(l.Backups) > 0 {
+			status.Owed += l.Backups[len(l.Backups)-1].Number
 		}
 	}
 	if q.Keys != nil { // The unit reads them for each run of restic.
-		if err := farcopy.WriteHome(q.Resource, &farcopy.Home{Place: s.Folder, ID: s.FolderID, Keys: q.Keys}); err != nil {
+		if err := farcopy.WriteDestination(q.Resource, &farcopy.SavedDestination{Location: s.Folder, ID: s.FolderID, Keys: q.Keys}); err != nil {
 			return err
 		}
 	}
-	if old := farcopy.Look(q.Resource); old == nil || old.Unreadable != nil || !old.Equal(s) || old.FolderID != s.FolderID || old.Status.Error != "" {
+	if old := farcopy.Read(q.Resource); old == nil || old.Unreadable != nil || !old.Equal(s) || old.FolderID != s.FolderID || old.Status.Error != "" {
 		// The stop comes first, so that no unit runs with the old schedule if this command is interrupted.
 		if err := systemd.Stop(ctx, unit); err != nil {
 			return err
@@ -217,12 +217,12 @@ func (q *request) install(ctx context.Context) error {
 
 // RemoveHere ends the repeated backup of a resource on this node, if it has one. The folder stays as it is.
 func RemoveHere(resource string) error {
-	for _, due := range kept.BackupDue.Find(folders.VarLib, resource) {
+	for _, due := range statefile.BackupDue.Find(folders.VarLib, resource) {
 		if err := atomicfile.Remove(due.Path); err != nil {
 			return err
 		}
 	}
-	if farcopy.Look(resource) == nil {
+	if farcopy.Read(resource) == nil {
 		return nil
 	}
 	if err := systemd.Stop(context.Background(), farcopy.Unit(resource)); err != nil {

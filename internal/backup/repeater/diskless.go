@@ -22,15 +22,15 @@ func isDiskless(r *control.Resource) bool {
 
 // pollWithoutDisk polls the folder or asks the peers. It begins with the way that has worked last, because a host may
 // ban a node whose logins keep failing.
-func (r *runner) lookWithoutDisk(ctx context.Context, resource *control.Resource) error {
+func (r *runner) pollWithoutDisk(ctx context.Context, resource *control.Resource) error {
 	var folderErr, peersErr error
 	for _, asksPeers := range []bool{r.asksPeers, !r.asksPeers} {
 		var err error
 		if asksPeers {
-			peersErr = r.lookThroughPeers(ctx, resource)
+			peersErr = r.pollThroughPeers(ctx, resource)
 			err = peersErr
 		} else {
-			folderErr = r.lookAtFolder(ctx, resource)
+			folderErr = r.pollFolder(ctx, resource)
 			err = folderErr
 		}
 		if err == nil && (asksPeers || r.seen.fault == nil) {
@@ -47,16 +47,16 @@ func (r *runner) lookWithoutDisk(ctx context.Context, resource *control.Resource
 	return fmt.Errorf("%w. This node has no disk, and may ask its peers instead, but: %w", folderErr, peersErr)
 }
 
-func (r *runner) lookThroughPeers(ctx context.Context, resource *control.Resource) error {
+func (r *runner) pollThroughPeers(ctx context.Context, resource *control.Resource) error {
 	began := r.now().steady
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	p, err := r.askPeers(ctx, resource)
 	if err != nil {
 		return err
 	}
 	s := p.Status.Shifted(began.Sub(p.Date))
-	r.looked, r.seen = s.Looked, sight{state: s.State, newest: s.Newest, sender: s.Sender, isBusy: s.IsBusy, damaged: s.Damaged}
+	r.polled, r.seen = s.PolledAt, observation{number: s.Number, newest: s.Newest, sender: s.Sender, isBusy: s.IsBusy, damaged: s.Damaged}
 	if s.Error != "" {
 		r.seen.fault = fmt.Errorf("%s says: %s. Check that node", p.node, s.Error)
 	}
@@ -73,7 +73,7 @@ type peerReport struct {
 // askPeers returns the report of a peer with disks whose unit runs. It prefers one that has no error.
 func askPeers(ctx context.Context, r *control.Resource, folder string) (found peerReport, err error) {
 	err = errors.New("no peer with a disk is connected. Bring one back")
-	for _, name := range standingOf(r).fitPeers {
+	for _, name := range fitnessOf(r).fitPeers {
 		p, askErr := askPeer(ctx, name, r.Name, folder)
 		if askErr != nil {
 			err = askErr
@@ -94,7 +94,7 @@ func askPeer(ctx context.Context, host, resource, folder string) (peerReport, er
 	}
 	defer context.AfterFunc(ctx, session.Kill)()
 	var r reply
-	err = session.Ask(request{Step: stepLook, Resource: resource}, &r)
+	err = session.Ask(request{Step: stepStatus, Resource: resource}, &r)
 	_ = session.Close() // Ask has told of any failure.
 	switch {
 	case err != nil:

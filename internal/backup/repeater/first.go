@@ -12,7 +12,7 @@ import (
 
 const (
 	// firstTimeout leaves time for another node to take over from one that hangs.
-	firstPatience = stallLimit + time.Minute
+	firstTimeout = stallLimit + time.Minute
 	// lingering is how long the command waits for the first backup of a small volume to end, and for all nodes to see
 	// it.
 	lingering  = 15 * time.Second
@@ -20,7 +20,7 @@ const (
 )
 
 // firstBackup summarizes what the nodes report of the first backup.
-type beginning struct {
+type firstBackup struct {
 	success   string   // It is empty unless a backup is stored or under way.
 	obstacles []string // It has a line for each node with a disk that cannot send.
 	isFinal   bool     // Waiting would change nothing.
@@ -30,11 +30,11 @@ type beginning struct {
 func (j *Job) awaitFirst(s *farcopy.Schedule) (string, error) {
 	for began := time.Now(); ; time.Sleep(pollPeriod) {
 		for _, n := range j.nodes {
-			if err := j.ask(n, request{Step: stepLook}); err != nil {
+			if err := j.ask(n, request{Step: stepStatus}); err != nil {
 				return "", err
 			}
 		}
-		b, waited := beginningOf(j.nodes, s), time.Since(began)
+		b, waited := firstBackupOf(j.nodes, s), time.Since(began)
 		switch {
 		case b.success != "" && (b.isFinal || waited >= lingering):
 			for _, n := range j.nodes {
@@ -43,13 +43,13 @@ func (j *Job) awaitFirst(s *farcopy.Schedule) (string, error) {
 				}
 			}
 			return b.success, nil
-		case b.success == "" && (b.isFinal || waited >= firstPatience):
+		case b.success == "" && (b.isFinal || waited >= firstTimeout):
 			return "", fmt.Errorf("no backup of %s has begun. 'urbdadm health --all-nodes %[1]s' says more.%s", j.Resource, strings.Join(b.obstacles, ""))
 		}
 	}
 }
 
-func beginningOf(nodes []*node, schedule *farcopy.Schedule) (b beginning) {
+func firstBackupOf(nodes []*node, schedule *farcopy.Schedule) (b firstBackup) {
 	senders, unaware := 0, 0
 	for _, n := range nodes {
 		if !n.isDiskless {
@@ -59,15 +59,15 @@ func beginningOf(nodes []*node, schedule *farcopy.Schedule) (b beginning) {
 			continue
 		}
 		s := n.Report.Status
-		hasState := s.Owed == 0 && !s.Newest.IsZero() && n.Report.Date.Sub(s.Newest) < schedule.Patience()
-		if !hasState && s.Error == "" {
+		hasBackup := s.Owed == 0 && !s.Newest.IsZero() && n.Report.Date.Sub(s.Newest) < schedule.MaxAge()
+		if !hasBackup && s.Error == "" {
 			unaware++
 		}
 		switch {
 		case n.isDiskless:
 		case s.Error != "" && !s.IsSending:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("\n%s: %s", n.Host, s.Error))
-		case hasState && s.Error == "":
+		case hasBackup && s.Error == "":
 			b.success = "its first backup is stored"
 		case b.success == "" && s.IsCopying:
 			b.success = "its first backup is under way"

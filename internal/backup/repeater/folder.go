@@ -16,7 +16,7 @@ import (
 // This file reaches the folder through package backup.
 
 // pollTimeout limits a poll, because nothing else does while ssh logs in, or while a network share does not answer.
-const lookPatience = time.Minute
+const pollTimeout = time.Minute
 
 var (
 	errSilent = errors.New("the folder has not answered within a minute. Check the network and the folder's disk")
@@ -26,8 +26,8 @@ var (
 
 // pollWithTimeout abandons a poll after pollTimeout, and starts no other one until that poll has returned. slot is a
 // semaphore of capacity one.
-func within(ctx context.Context, slot chan struct{}, look func(context.Context) (model.Listing, error)) (model.Listing, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, lookPatience, errSilent)
+func pollWithTimeout(ctx context.Context, slot chan struct{}, poll func(context.Context) (model.Listing, error)) (model.Listing, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, pollTimeout, errSilent)
 	defer cancel()
 	select {
 	case slot <- struct{}{}:
@@ -38,7 +38,7 @@ func within(ctx context.Context, slot chan struct{}, look func(context.Context) 
 	ended := make(chan error, 1)
 	go func() {
 		var err error
-		l, err = look(ctx)
+		l, err = poll(ctx)
 		<-slot
 		ended <- err
 	}()
@@ -50,8 +50,8 @@ func within(ctx context.Context, slot chan struct{}, look func(context.Context) 
 	}
 }
 
-func list(ctx context.Context, place backup.Place) (model.Listing, error) {
-	out, err := place.Do(ctx, model.Order{Task: model.Watch}, nil, io.Discard)
+func list(ctx context.Context, destination backup.Destination) (model.Listing, error) {
+	out, err := destination.Do(ctx, model.Operation{Task: model.Watch}, nil, io.Discard)
 	l := out.Listing
 	if errors.Is(err, confined.ErrNotMade) || errors.Is(err, model.ErrNoCatalog) {
 		return l, errVanished
@@ -61,7 +61,7 @@ func list(ctx context.Context, place backup.Place) (model.Listing, error) {
 
 // checkIsBound returns errVanished if an empty folder has replaced the one that the schedule was set up with.
 func checkIsBound(s *farcopy.Schedule, l *model.Listing) error {
-	if s.FolderID != "" && l.ID != "" && l.ID != s.FolderID && len(l.States) == 0 {
+	if s.FolderID != "" && l.ID != "" && l.ID != s.FolderID && len(l.Backups) == 0 {
 		return errVanished
 	}
 	return nil
@@ -81,7 +81,7 @@ func send(ctx context.Context, o backup.Options) (backup.Result, error) {
 }
 
 // maintain verifies 1 MiB for each second of maintenancePeriod, and prunes.
-func tend(ctx context.Context, place backup.Place) error {
-	_, err := place.Tend(ctx, backup.Care{ReadBack: int64(tendPeriod/time.Second) << 20}, io.Discard)
+func maintain(ctx context.Context, destination backup.Destination) error {
+	_, err := destination.Maintain(ctx, backup.Maintenance{ReadBack: int64(maintenancePeriod/time.Second) << 20}, io.Discard)
 	return err
 }

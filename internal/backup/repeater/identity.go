@@ -14,7 +14,7 @@ import (
 
 // identity is what this node knows of the data generations of its resource. They distinguish its backups from those of
 // another cluster with the same names, and from those made before an "init --from".
-type kin struct {
+type identity struct {
 	resource string
 	nodes    []string // All nodes that the resource has been seen with. In a unit, this one is first.
 	volumes  map[int]generations
@@ -23,25 +23,25 @@ type kin struct {
 
 // originOf returns the name of the backup from which "init --from" has created a resource, or "". r may be nil.
 func originOf(r *control.Resource) string {
-	if r == nil || r.Restore().IsUnfinished() || !r.Restore().LeavesFolder {
+	if r == nil || r.Restore().IsUnfinished() || !r.Restore().IsDestinationReadOnly {
 		return ""
 	}
-	return r.Restore().State
+	return r.Restore().Backup
 }
 
 type generations struct {
-	view.Lineage
+	view.Generations
 	since time.Time // The present generation had begun by then.
 	// isTrusted means that the generations come from an UpToDate disk. Any other device knows only the current one at
 	// best.
-	isSure bool
+	isTrusted bool
 }
 
 // mostAncestors bounds the generations that are remembered. A disk reports only a few, and may go through more between two backups.
 const mostAncestors = 128
 
 // update takes the generations from the daemon's status. r is nil for a resource that is not up.
-func (k *kin) learn(r *control.Resource, now time.Time) {
+func (k *identity) update(r *control.Resource, now time.Time) {
 	if r == nil {
 		return
 	}
@@ -53,8 +53,8 @@ func (k *kin) learn(r *control.Resource, now time.Time) {
 	volumes := map[int]generations{}
 	for i := range r.Devices {
 		d := &r.Devices[i]
-		g, before := generations{backup.LineageOf(r, d), now, d.Info.DiskState == genl.UpToDate}, k.volumes[int(d.Volume)]
-		if !g.isSure || g.To(before.Lineage) == view.Follows {
+		g, before := generations{backup.GenerationsOf(r, d), now, d.Info.DiskState == genl.UpToDate}, k.volumes[int(d.Volume)]
+		if !g.isTrusted || g.To(before.Generations) == view.Follows {
 			for _, uuid := range append([]uint64{before.Current}, before.Ancestors...) {
 				if uuid != 0 && uuid != g.Current && !slices.Contains(g.Ancestors, uuid) && len(g.Ancestors) < mostAncestors {
 					g.Ancestors = append(g.Ancestors, uuid)
@@ -70,15 +70,15 @@ func (k *kin) learn(r *control.Resource, now time.Time) {
 }
 
 // present returns the volumes with their generations, in any order.
-func (k *kin) present() (all []model.Volume) {
+func (k *identity) present() (all []model.Volume) {
 	for number, g := range k.volumes {
-		all = append(all, model.Volume{Number: number, Lineage: g.Lineage})
+		all = append(all, model.Volume{Number: number, Generations: g.Generations})
 	}
 	return all
 }
 
 // claims returns nil if a backup is of this resource's data, is their origin, or has been given up by this cluster.
-func (k *kin) claims(s *model.State) error {
+func (k *identity) claims(s *model.Backup) error {
 	if !backup.IsNameOf(k.resource, s.Resource) {
 		return fmt.Errorf("%w: it has the backup of %q. Choose another folder", backup.ErrForeign, s.Resource)
 	}
@@ -88,9 +88,9 @@ func (k *kin) claims(s *model.State) error {
 	isRelated, isRefuted := false, false
 	for _, v := range s.Volumes {
 		if g, ok := k.volumes[v.Number]; ok {
-			kinship := g.To(v.Lineage)
-			fits := kinship == view.Follows || kinship == view.Precedes
-			isRelated, isRefuted = isRelated || fits, isRefuted || !fits && g.isSure
+			relation := g.To(v.Generations)
+			fits := relation == view.Follows || relation == view.Precedes
+			isRelated, isRefuted = isRelated || fits, isRefuted || !fits && g.isTrusted
 		}
 	}
 	isOfMember := slices.ContainsFunc(k.nodes, func(node string) bool { return isSameHost(node, s.Node) })
@@ -101,9 +101,9 @@ func (k *kin) claims(s *model.State) error {
 }
 
 // leftBehind reports whether this node has a later generation than a backup, and since when.
-func (k *kin) leftBehind(s *model.State) (since time.Time, ok bool) {
+func (k *identity) leftBehind(s *model.Backup) (since time.Time, ok bool) {
 	for _, v := range s.Volumes {
-		if g := k.volumes[v.Number]; g.isSure && slices.Contains(g.Ancestors, v.Lineage.Current) && (!ok || g.since.Before(since)) {
+		if g := k.volumes[v.Number]; g.isTrusted && slices.Contains(g.Ancestors, v.Generations.Current) && (!ok || g.since.Before(since)) {
 			since, ok = g.since, true
 		}
 	}

@@ -15,14 +15,14 @@ import (
 
 // A Job is one run of the command.
 type Job struct {
-	Resource string
-	Hosts    []string      // The nodes that take part, as ssh knows them.
-	Diskless []string      // Those of them that have no disk.
-	Keep     *backup.Keep  // The policy that the schedule's options give, or nil.
-	Keys     *farcopy.Keys // They open the repository of the schedule, if that has one.
-	Anew     bool          // A folder that has vanished may be begun again.
-	Yes      bool          // The plan needs no confirmation.
-	DryRun   bool          // The plan is only shown.
+	Resource  string
+	Hosts     []string          // The nodes that take part, as ssh knows them.
+	Diskless  []string          // Those of them that have no disk.
+	Retention *backup.Retention // The policy that the schedule's options give, or nil.
+	Keys      *farcopy.Keys     // They open the repository of the schedule, if that has one.
+	Anew      bool              // A folder that has vanished may be begun again.
+	Yes       bool              // The plan needs no confirmation.
+	DryRun    bool              // The plan is only shown.
 
 	In       io.Reader
 	Out, Err io.Writer
@@ -59,7 +59,7 @@ func (j *Job) reach(host string) error {
 	}
 	n := &node{Session: session, isDiskless: slices.Contains(j.Diskless, host)}
 	j.nodes = append(j.nodes, n)
-	return j.ask(n, request{Step: stepLook})
+	return j.ask(n, request{Step: stepStatus})
 }
 
 func (j *Job) close() {
@@ -94,8 +94,8 @@ func (j *Job) Set(want *farcopy.Schedule) error {
 			return remote.Unchanged(err)
 		}
 	}
-	want, rule := j.chooseRule(want)
-	j.showPlan(want, j.describeRule(rule))
+	want, retention := j.chooseRetention(want)
+	j.showPlan(want, j.describeRetention(retention))
 	if j.DryRun {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (j *Job) Set(want *farcopy.Schedule) error {
 	return nil
 }
 
-func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
+func (j *Job) showPlan(want *farcopy.Schedule, retention string) {
 	fmt.Fprintf(j.Out, "Plan to back %s up %s:\n", j.Resource, describe(want))
 	for _, n := range j.nodes {
 		fmt.Fprintf(j.Out, "\n%s\n", n.Host)
@@ -129,7 +129,7 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 	if want.IsRestic {
 		fmt.Fprintf(j.Out, "All nodes keep the password and the keys in %s. Keep a copy elsewhere: A LOST PASSWORD IS A LOST BACKUP.\n"+
 			"restic stores about 1.5 MiB for each scattered write, so it suits a period of hours, and a folder one of seconds.\n"+
-			"Each day one of %d parts of the repository is verified, and it is pruned. A cloud may charge for that traffic.\n", farcopy.HomeDir, restic.Parts)
+			"Each day one of %d parts of the repository is verified, and it is pruned. A cloud may charge for that traffic.\n", farcopy.DestinationDir, restic.Parts)
 	}
 	if isLocal(want) && len(j.senders()) > 1 {
 		fmt.Fprintf(j.Out, "Unless the nodes share %s, each of them keeps a backup of its own there.\n", want.Folder)
@@ -138,21 +138,21 @@ func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 		fmt.Fprintf(j.Out, "%s holds no backup yet, and is begun.\n", want.Folder)
 	}
 	if i := slices.IndexFunc(j.senders(), (*node).takesFolderOver); i >= 0 {
-		old := j.senders()[i].Listing.States
+		old := j.senders()[i].Listing.Backups
 		fmt.Fprintf(j.Out, "%s TAKES OVER %s from the site of %s, because it has started anew from the newest backup there. "+
 			"The old backups stay as long as the retention policy keeps them. If that site still runs, the folder refuses its backups from now on.\n", j.Resource, want.Folder, old[len(old)-1].Node)
 	}
-	fmt.Fprint(j.Out, rule)
+	fmt.Fprint(j.Out, retention)
 }
 
 // takesFolderOver reports whether the newest backup of the node's folder is the one from which the resource has started anew.
 func (n *node) takesFolderOver() bool {
-	return n.Listing != nil && len(n.Listing.States) > 0 && n.Listing.States[len(n.Listing.States)-1].Name() == n.Origin
+	return n.Listing != nil && len(n.Listing.Backups) > 0 && n.Listing.Backups[len(n.Listing.Backups)-1].Name() == n.Origin
 }
 
 func isLocal(s *farcopy.Schedule) bool {
-	place, _ := backup.ParsePlace(s.Folder) // No node takes a schedule for which that fails.
-	return place.IsLocalFolder() || filepath.IsAbs(place.Restic)
+	destination, _ := backup.ParseDestination(s.Folder) // No node takes a schedule for which that fails.
+	return destination.IsLocalFolder() || filepath.IsAbs(destination.Restic)
 }
 
 // install makes all folders first, so that one which cannot be made ends no backup that works.

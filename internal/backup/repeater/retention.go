@@ -14,15 +14,15 @@ import (
 // This file chooses the retention policy of a scheduled backup.
 
 // isDefault reports whether a policy is one of the defaults, so that no user need have chosen it.
-func isDefault(k model.Keep) bool {
-	withoutMinutes := model.KeepFor(time.Hour) // A schedule that was stored for a node or a receiver of 0.4 has it.
+func isDefault(k model.Retention) bool {
+	withoutMinutes := model.RetentionFor(time.Hour) // A schedule that was stored for a node or a receiver of 0.4 has it.
 	withoutMinutes.Last = 60
-	return slices.Contains([]model.Keep{model.DefaultKeep, model.KeepFor(time.Hour), model.KeepFor(time.Minute), withoutMinutes}, k)
+	return slices.Contains([]model.Retention{model.DefaultRetention, model.RetentionFor(time.Hour), model.RetentionFor(time.Minute), withoutMinutes}, k)
 }
 
 // retentionOfRound returns the policy that a round sets, or nil. A schedule with a default policy sets it with its
 // first backup, and afterwards yields to any policy that a user chooses for the destination.
-func ruleOfRound(ofSchedule *model.Keep, ofFolder model.Keep, isFirst bool) *model.Keep {
+func retentionOfRound(ofSchedule *model.Retention, ofFolder model.Retention, isFirst bool) *model.Retention {
 	if ofSchedule != nil && isDefault(*ofSchedule) && !isDefault(ofFolder) && !isFirst {
 		return nil
 	}
@@ -30,7 +30,7 @@ func ruleOfRound(ofSchedule *model.Keep, ofFolder model.Keep, isFirst bool) *mod
 }
 
 // withRetention returns a copy of the schedule whose options give the policy k.
-func withRule(s farcopy.Schedule, k model.Keep) *farcopy.Schedule {
+func withRetention(s farcopy.Schedule, k model.Retention) *farcopy.Schedule {
 	s.Options = maps.Clone(s.Options)
 	for name, count := range map[string]int{"last": k.Last, "minutely": k.Minutely, "hourly": k.Hourly, "daily": k.Daily} {
 		if count > 0 {
@@ -42,19 +42,19 @@ func withRule(s farcopy.Schedule, k model.Keep) *farcopy.Schedule {
 
 // chooseRetention returns the schedule and the policy that it sets. A schedule without one gets the default for its
 // period, unless a user has chosen a policy for the destination. The policy is nil in that case.
-func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *model.Keep) {
-	if j.Keep != nil {
-		return want, j.Keep
+func (j *Job) chooseRetention(want *farcopy.Schedule) (*farcopy.Schedule, *model.Retention) {
+	if j.Retention != nil {
+		return want, j.Retention
 	}
-	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.Listing != nil && !isDefault(n.Listing.Keep) }) {
+	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.Listing != nil && !isDefault(n.Listing.Retention) }) {
 		return want, nil
 	}
-	k := model.KeepFor(want.Period())
-	return withRule(*want, k), &k
+	k := model.RetentionFor(want.Period())
+	return withRetention(*want, k), &k
 }
 
 // describeRetention names the policy, and the backups that it removes from each folder.
-func (j *Job) describeRule(k *model.Keep) string {
+func (j *Job) describeRetention(k *model.Retention) string {
 	var text strings.Builder
 	if k != nil {
 		text.WriteString("The retention policy is " + k.String() + ".\n")
@@ -67,9 +67,9 @@ func (j *Job) describeRule(k *model.Keep) string {
 		}
 		isShown[l.ID] = true
 		if k == nil {
-			text.WriteString("The folder keeps its retention policy, " + l.Keep.String() + ".\n")
+			text.WriteString("The folder keeps its retention policy, " + l.Retention.String() + ".\n")
 		} else if removed := l.Removes(*k, time.Now()); len(removed) > 0 {
-			text.WriteString("The folder that " + n.Host + " sees has the retention policy " + l.Keep.String() + ". The change REMOVES these backups for good:\n")
+			text.WriteString("The folder that " + n.Host + " sees has the retention policy " + l.Retention.String() + ". The change REMOVES these backups for good:\n")
 			for i := range removed {
 				text.WriteString("  " + removed[i].Name() + "\n")
 			}

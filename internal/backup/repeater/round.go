@@ -38,7 +38,7 @@ func (r *round) ended() <-chan struct{} {
 // hasStalled is true also before the round has ended, which it cannot while it hangs in the kernel.
 func (r *round) hasStalled() bool { return errors.Is(context.Cause(r.ctx), errStalled) }
 
-func (r *runner) startBackup(ctx context.Context, self standing) *round {
+func (r *runner) startBackup(ctx context.Context, self fitness) *round {
 	ctx, cancel := context.WithCancelCause(ctx)
 	next := &round{isBackup: true, began: r.now().steady, hasHelp: len(self.fitPeers) > 0, ctx: ctx, done: make(chan struct{})}
 	watchdog := time.AfterFunc(stallLimit, func() { cancel(errStalled) })
@@ -58,23 +58,23 @@ func (r *runner) startBackup(ctx context.Context, self standing) *round {
 		}
 		lastStep, lastDone = step, done
 	}
-	folderID, rule := r.watch.folderID, ruleOfRound(r.rule, r.seen.rule, r.status.Owed != 0)
+	folderID, retention := r.watch.folderID, retentionOfRound(r.retention, r.seen.retention, r.status.Owed != 0)
 	go func() {
 		defer close(next.done)
 		defer cancel(nil)
 		defer watchdog.Stop()
-		next.result, next.err = r.send(ctx, folderID, rule, progress)
+		next.result, next.err = r.send(ctx, folderID, retention, progress)
 	}()
 	return next
 }
 
 func (r *runner) startReadBack(ctx context.Context) *round {
-	ctx, cancel := context.WithTimeout(ctx, tendPeriod/4)
+	ctx, cancel := context.WithTimeout(ctx, maintenancePeriod/4)
 	next := &round{ctx: ctx, done: make(chan struct{})}
 	go func() {
 		defer close(next.done)
 		defer cancel()
-		next.err = r.tend(ctx)
+		next.err = r.maintain(ctx)
 	}()
 	return next
 }

@@ -28,11 +28,11 @@ type stage struct {
 	schedule           farcopy.Schedule
 	alpha, beta, gamma *actor
 
-	mu      sync.Mutex
-	listing model.Listing
-	listErr error
-	taken   map[int64]time.Time // The true instant of each backup.
-	tends   int
+	mu              sync.Mutex
+	listing         model.Listing
+	listErr         error
+	taken           map[int64]time.Time // The true instant of each backup.
+	maintenanceRuns int
 }
 
 type actor struct {
@@ -71,9 +71,9 @@ func (s *stage) start() {
 	}
 }
 
-func (s *stage) surroundingsOf(a *actor) surroundings {
+func (s *stage) surroundingsOf(a *actor) environment {
 	atStart := a.clockError
-	return surroundings{
+	return environment{
 		now: func() (m moment) {
 			s.change(func() { m = moment{time.Now().Add(atStart), a.clockError - atStart} })
 			return m
@@ -84,7 +84,7 @@ func (s *stage) surroundingsOf(a *actor) surroundings {
 				if l, err = s.listing, s.listErr; a.lacksKey {
 					err = errors.New("no key")
 				}
-				l.States = slices.Clone(l.States)
+				l.Backups = slices.Clone(l.Backups)
 			})
 			return l, err
 		},
@@ -92,12 +92,12 @@ func (s *stage) surroundingsOf(a *actor) surroundings {
 			s.change(func() { p = peerReport{s.alpha.status, time.Now().Add(s.alpha.clockError), "alpha"} })
 			return p, nil
 		},
-		send: func(ctx context.Context, _ string, _ *model.Keep, _ func(backup.Step, int64, int64)) (backup.Result, error) {
+		send: func(ctx context.Context, _ string, _ *model.Retention, _ func(backup.Step, int64, int64)) (backup.Result, error) {
 			return s.send(ctx, a)
 		},
-		removed: func() []removed.Node { return nil },
-		tend:    func(context.Context) error { s.change(func() { s.tends++ }); return nil },
-		tell:    func(status farcopy.Status) error { s.change(func() { a.status = status }); return nil },
+		removed:     func() []removed.Node { return nil },
+		maintain:    func(context.Context) error { s.change(func() { s.maintenanceRuns++ }); return nil },
+		writeStatus: func(status farcopy.Status) error { s.change(func() { a.status = status }); return nil },
 	}
 }
 
@@ -120,10 +120,10 @@ func (s *stage) resourceOn(a *actor) *control.Resource {
 
 // add stores a backup that was taken some time ago.
 func (s *stage) add(a *actor, ago time.Duration) {
-	state := model.State{Number: int64(len(s.taken) + 1), Whole: time.Now(), Resource: "db", Node: a.name,
-		Time: time.Now().Add(a.clockError - ago), Volumes: []model.Volume{{Lineage: view.LineageOf(a.generation, []uint64{a.earlier})}}}
+	state := model.Backup{Number: int64(len(s.taken) + 1), VerifiedAt: time.Now(), Resource: "db", Node: a.name,
+		Time: time.Now().Add(a.clockError - ago), Volumes: []model.Volume{{Generations: view.GenerationsOf(a.generation, []uint64{a.earlier})}}}
 	s.taken[state.Number] = time.Now().Add(-ago)
-	s.listing.States = append(s.listing.States[max(len(s.listing.States)-3, 0):], state)
+	s.listing.Backups = append(s.listing.Backups[max(len(s.listing.Backups)-3, 0):], state)
 }
 
 func (s *stage) send(ctx context.Context, a *actor) (r backup.Result, err error) {
@@ -133,8 +133,8 @@ func (s *stage) send(ctx context.Context, a *actor) (r backup.Result, err error)
 		if hangs, err = a.hangs, a.sendErr; s.listing.IsBusy {
 			err = backup.ErrBusy
 		}
-		if states := s.listing.States; len(states) > 0 {
-			if stored := states[len(states)-1].Volumes[0].Lineage; !slices.Contains([]uint64{a.generation, a.earlier}, stored.Current) {
+		if backups := s.listing.Backups; len(backups) > 0 {
+			if stored := backups[len(backups)-1].Volumes[0].Generations; !slices.Contains([]uint64{a.generation, a.earlier}, stored.Current) {
 				err = backup.ErrForeign
 			}
 		}
@@ -165,21 +165,21 @@ func (s *stage) expectGood(after time.Duration, sender *actor, oldest time.Durat
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range []*actor{s.alpha, s.beta, s.gamma} {
-		age, truth := s.ageOn(a), time.Since(s.taken[a.status.State])
+		age, truth := s.ageOn(a), time.Since(s.taken[a.status.Number])
 		if a.status.Error != "" || a.status.Sender != sender.name || age < truth || age > oldest {
 			s.t.Fatalf("%s says that a state of %v is %v old: %+v", a.name, truth, age, a.status)
 		}
 	}
 }
 
-// expectFault lets time pass. The nodes then have an error, and a backup only if hasState says so.
-func (s *stage) expectFault(after time.Duration, words string, hasState bool, nodes ...*actor) {
+// expectFault lets time pass. The nodes then have an error, and a backup only if hasBackup says so.
+func (s *stage) expectFault(after time.Duration, words string, hasBackup bool, nodes ...*actor) {
 	s.t.Helper()
 	time.Sleep(after)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range nodes {
-		if !strings.Contains(a.status.Error, words) || a.status.Newest.IsZero() == hasState {
+		if !strings.Contains(a.status.Error, words) || a.status.Newest.IsZero() == hasBackup {
 			s.t.Fatalf("%s lacks the error %q: %+v", a.name, words, a.status)
 		}
 	}
@@ -197,7 +197,7 @@ func TestWrongClockNeitherStopsNorRejuvenates(t *testing.T) {
 					s.start()
 					for _, clockError := range []time.Duration{wrong, wrong, 0, 0, -wrong, 0} {
 						s.change(func() { a.clockError = clockError })
-						s.expectGood(47*time.Minute, s.beta, time.Hour+2*lookPeriod)
+						s.expectGood(47*time.Minute, s.beta, time.Hour+2*maxPollPeriod)
 					}
 					s.change(func() {
 						if len(s.taken) != 5 {
@@ -210,7 +210,7 @@ func TestWrongClockNeitherStopsNorRejuvenates(t *testing.T) {
 	}
 }
 
-func TestStateFromTheFutureIsReplacedAfterABoot(t *testing.T) {
+func TestBackupFromTheFutureIsReplacedAfterABoot(t *testing.T) {
 	onStage(t, day, func(s *stage) {
 		s.add(&actor{name: "beta", generation: 100, clockError: 20 * time.Hour}, time.Hour)
 		s.beta.hangs = true
@@ -220,7 +220,7 @@ func TestStateFromTheFutureIsReplacedAfterABoot(t *testing.T) {
 	})
 }
 
-func TestStatesOfOtherDataDoNotCount(t *testing.T) {
+func TestBackupsOfOtherDataDoNotCount(t *testing.T) {
 	for _, sender := range []string{"annex", "beta"} { // A new start may have the old names.
 		onStage(t, time.Minute, func(s *stage) {
 			s.add(&actor{name: sender, generation: 666}, 0)
@@ -231,7 +231,7 @@ func TestStatesOfOtherDataDoNotCount(t *testing.T) {
 	}
 }
 
-func TestStateCountsAfterManyGenerations(t *testing.T) {
+func TestBackupCountsAfterManyGenerations(t *testing.T) {
 	onStage(t, day, func(s *stage) {
 		s.start()
 		for range 5 {
@@ -262,28 +262,28 @@ func TestOldDataUnderNewDatesAreOld(t *testing.T) {
 
 func TestFolderThatIsNotWhatItWas(t *testing.T) {
 	for words, c := range map[string]struct {
-		spoil    func(*stage)
-		hasState bool
+		spoil     func(*stage)
+		hasBackup bool
 	}{
 		"has vanished":       {func(s *stage) { s.listErr = errVanished }, false},
 		"is mounted. If":     {func(s *stage) { s.listing = model.Listing{ID: "new"} }, false},
 		"is not the one":     {func(s *stage) { s.listing.ID = "new" }, true},
-		"have been changed":  {func(s *stage) { s.listing.IsTouched, s.listing.IsBusy = true, true }, false},
+		"have been changed":  {func(s *stage) { s.listing.IsModified, s.listing.IsBusy = true, true }, false},
 		"no route":           {func(s *stage) { s.listErr = errors.New("no route") }, true},
-		"cannot be restored": {func(s *stage) { s.listing.States[0].Damage, s.listing.IsBusy = "corrupt", true }, false},
+		"cannot be restored": {func(s *stage) { s.listing.Backups[0].Damage, s.listing.IsBusy = "corrupt", true }, false},
 	} {
 		onStage(t, day, func(s *stage) {
 			s.start()
 			s.expectGood(50*time.Second, s.beta, time.Minute)
 			var before model.Listing
 			s.change(func() {
-				before, before.States = s.listing, nil
-				before.States = slices.Clone(s.listing.States)
+				before, before.Backups = s.listing, nil
+				before.Backups = slices.Clone(s.listing.Backups)
 				c.spoil(s)
 			})
-			s.expectFault(2*lookPeriod+time.Second, words, c.hasState, s.alpha, s.beta, s.gamma)
+			s.expectFault(2*maxPollPeriod+time.Second, words, c.hasBackup, s.alpha, s.beta, s.gamma)
 			s.change(func() { s.listing, s.listErr = before, nil })
-			s.expectGood(2*lookPeriod+time.Second, s.beta, 5*time.Minute)
+			s.expectGood(2*maxPollPeriod+time.Second, s.beta, 5*time.Minute)
 			s.change(func() {
 				if len(s.taken) != 1 {
 					s.t.Errorf("%s: a state was sent meanwhile", words)
@@ -293,13 +293,13 @@ func TestFolderThatIsNotWhatItWas(t *testing.T) {
 	}
 }
 
-func TestStatesAreReadBackAndHealedBetweenRareBackups(t *testing.T) {
+func TestBackupsAreReadBackAndHealedBetweenRareBackups(t *testing.T) {
 	onStage(t, 7*day, func(s *stage) {
 		s.start()
 		s.expectGood(150*time.Minute, s.beta, 3*time.Hour)
 		s.change(func() {
-			if s.listing.States[0].Damage = "corrupt"; s.tends != 2 {
-				s.t.Errorf("%d read-backs in two and a half hours", s.tends)
+			if s.listing.Backups[0].Damage = "corrupt"; s.maintenanceRuns != 2 {
+				s.t.Errorf("%d read-backs in two and a half hours", s.maintenanceRuns)
 			}
 		})
 		s.expectGood(2*time.Minute, s.beta, 3*time.Minute)
@@ -338,7 +338,7 @@ func TestDisklessNodeWithoutAKeyMissesTheBackup(t *testing.T) {
 	})
 }
 
-func TestChangedScheduleOwesAState(t *testing.T) {
+func TestChangedScheduleOwesABackup(t *testing.T) {
 	onStage(t, day, func(s *stage) {
 		s.add(s.beta, time.Hour)
 		s.alpha.status.Owed, s.beta.status.Owed = 2, 2

@@ -12,14 +12,14 @@ import (
 // This file decides when this node sends a backup. It has no I/O and no clock.
 
 // fitness says whether this node can send a backup, and how it ranks among its peers.
-type standing struct {
+type fitness struct {
 	isFit    bool
 	fitPeers []string
 	rank     int // The number of fit peers that rank higher. A Secondary comes before a Primary, and then the lower node-id.
 }
 
 // fitnessOf derives the fitness from the daemon's status. r is nil for a resource that is not up.
-func standingOf(r *control.Resource) (s standing) {
+func fitnessOf(r *control.Resource) (s fitness) {
 	if r == nil {
 		return s
 	}
@@ -67,7 +67,7 @@ type turn struct {
 func (t *turn) pause() time.Duration { return min(max(t.period/3, shortestPause), longestPause) }
 
 // pauseAfter is shorter while the folder lacks a backup that is needed now.
-func (t *turn) pauseAfter(folder sight) time.Duration {
+func (t *turn) pauseAfter(folder observation) time.Duration {
 	if folder.isOwed || folder.newest.IsZero() {
 		return min(t.pause(), urgentPause)
 	}
@@ -94,7 +94,7 @@ func (t *turn) failed(othersAreBetter bool) time.Duration {
 }
 
 // decide returns how long to wait before the next poll, or 0 if this node is to send now.
-func (t *turn) decide(now time.Time, folder sight, self standing) time.Duration {
+func (t *turn) decide(now time.Time, folder observation, self fitness) time.Duration {
 	isSender := isSameHost(folder.sender, t.node)
 	age, pause := now.Sub(folder.newest), t.pauseAfter(folder)
 	if isDue := age >= t.period || folder.isOwed; !isDue || !self.isFit || folder.isBarred {

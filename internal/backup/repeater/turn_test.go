@@ -21,8 +21,8 @@ type member struct {
 type play struct {
 	now      time.Time
 	members  []*member
-	folder   sight
-	next     sight // What the folder has when the backup that is under way ends.
+	folder   observation
+	next     observation // What the folder has when the backup that is under way ends.
 	ends     time.Time
 	takes    time.Duration
 	isCutOff bool // Nobody reaches the folder.
@@ -68,10 +68,10 @@ func (p *play) expect(t *testing.T, what string, lasts time.Duration, sender str
 			if p.isCutOff {
 				m.forget()
 				m.wakes = p.now.Add(m.pause())
-			} else if m.wakes = p.now.Add(m.decide(p.now, p.folder, standingOf(p.resourceOn(id)))); m.wakes.Equal(p.now) {
+			} else if m.wakes = p.now.Add(m.decide(p.now, p.folder, fitnessOf(p.resourceOn(id)))); m.wakes.Equal(p.now) {
 				p.next = p.folder
 				if !m.fails {
-					p.next, senders = sight{newest: p.now, sender: m.node}, append(senders, m.node)
+					p.next, senders = observation{newest: p.now, sender: m.node}, append(senders, m.node)
 				}
 				p.folder.isBusy, p.ends = true, p.now.Add(p.takes)
 				if m.fails {
@@ -118,7 +118,7 @@ func TestNodeThatIsNotFitWaits(t *testing.T) {
 		p := newPlay(time.Minute, 0)
 		r := p.resourceOn(1)
 		change(&r.Devices[0].Info)
-		if p.members[1].decide(p.now, sight{sender: "beta"}, standingOf(r)) == 0 {
+		if p.members[1].decide(p.now, observation{sender: "beta"}, fitnessOf(r)) == 0 {
 			t.Errorf("a node with %s sends", name)
 		}
 	}

@@ -19,16 +19,16 @@ type moment struct {
 }
 
 // observation is the result of one poll of the destination.
-type sight struct {
-	state   int64     // The number of the backup that counts, or 0.
-	newest  time.Time // That backup has all that was written until then. It is zero if no backup counts.
-	sender  string
-	isBusy  bool // Somebody is sending.
-	isOwed  bool // A backup is due at once, however young the newest is.
-	damaged int  // So many backups cannot be restored.
-	rule    model.Keep
-	ahead   *model.State // It is as farcopy.Status.Ahead, or nil.
-	fault   error        // What is wrong with the folder, or nil.
+type observation struct {
+	number    int64     // The number of the backup that counts, or 0.
+	newest    time.Time // That backup has all that was written until then. It is zero if no backup counts.
+	sender    string
+	isBusy    bool // Somebody is sending.
+	isOwed    bool // A backup is due at once, however young the newest is.
+	damaged   int  // So many backups cannot be restored.
+	retention model.Retention
+	ahead     *model.Backup // It is as farcopy.Status.Ahead, or nil.
+	fault     error         // What is wrong with the folder, or nil.
 
 	isBarred bool // The destination refuses this node's data for good, so an attempt would only block the other senders.
 }
@@ -43,23 +43,23 @@ type watch struct {
 	last     int64               // The number of the newest backup at the last poll.
 	notBegun map[int64]time.Time // Until then the backup with this number had not begun.
 
-	isTouched bool
+	isModified bool
 
-	state int64     // The backup that has been dated last.
-	taken time.Time // Its instant. It is zero if that cannot be known.
+	number int64     // The backup that has been dated last.
+	taken  time.Time // Its instant. It is zero if that cannot be known.
 
-	own kin
+	own identity
 }
 
 // observe evaluates a listing that was made between began and now.
-func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
-	s.isBusy, s.rule = l.IsBusy, l.Keep
-	var newest model.State
-	if len(l.States) > 0 {
-		newest = l.States[len(l.States)-1]
+func (w *watch) observe(l *model.Listing, began time.Time, now moment) (s observation) {
+	s.isBusy, s.retention = l.IsBusy, l.Retention
+	var newest model.Backup
+	if len(l.Backups) > 0 {
+		newest = l.Backups[len(l.Backups)-1]
 	}
 	if w.notBegun != nil && (l.ID != w.folderID || newest.Number < w.last) { // Another folder, or an older copy, has taken its place.
-		w.notBegun, w.state = nil, 0
+		w.notBegun, w.number = nil, 0
 	}
 	if w.notBegun == nil {
 		w.notBegun = map[int64]time.Time{}
@@ -67,13 +67,13 @@ func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 	isSameNewest := newest.Number == w.last
 	w.folderID, w.last = l.ID, newest.Number
 	w.notBegun[newest.Number+2] = began
-	if !l.IsBusy && !l.TakesSeveral {
+	if !l.IsBusy && !l.AllowsConcurrentSenders {
 		w.notBegun[newest.Number+1] = began
 	}
 	if newest.Number == 0 {
 		return s
 	}
-	if s.fault = model.RefuseGivenUp(l.States, w.own.present()); s.fault != nil {
+	if s.fault = model.RefuseGivenUp(l.Backups, w.own.present()); s.fault != nil {
 		s.isBarred = true
 		return s
 	}
@@ -84,37 +84,37 @@ func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 		return s
 	}
 	s.sender = newest.Node
-	if l.TakesSeveral && isSameHost(s.sender, w.own.nodes[0]) { // A reader's lock must not keep the sender from sending.
+	if l.AllowsConcurrentSenders && isSameHost(s.sender, w.own.nodes[0]) { // A reader's lock must not keep the sender from sending.
 		s.isBusy = false
 	}
-	for i := range l.States {
-		if l.States[i].Damage != "" {
+	for i := range l.Backups {
+		if l.Backups[i].Damage != "" {
 			s.damaged++
 		}
 	}
-	if l.IsInDoubt {
+	if l.NeedsRepair {
 		s.fault = errors.New("the repository needs a repair, because a check has found corruption. Run 'urbdadm backup RESOURCE --repair'")
 	} else if newest.Damage != "" {
 		s.isOwed, s.fault = true, fmt.Errorf("its newest backup cannot be restored: %s. Wait for the next backup, which will be intact", newest.Damage)
 	}
 	// A folder cannot check its files while a sender has the lease.
-	if w.isTouched = l.IsTouched || w.isTouched && l.IsBusy && isSameNewest; w.isTouched {
+	if w.isModified = l.IsModified || w.isModified && l.IsBusy && isSameNewest; w.isModified {
 		s.fault = errors.New("files of its newest backup are missing or have been changed. Wait for the next backup, which verifies them and replaces what is corrupt")
 		return s
 	}
-	whole := l.LastWhole()
+	whole := l.LastVerified()
 	if whole == nil || w.own.claims(whole) != nil {
 		return s
 	}
-	if whole.Number != w.state {
-		w.state, w.taken = whole.Number, w.instantOf(whole, now)
+	if whole.Number != w.number {
+		w.number, w.taken = whole.Number, w.instantOf(whole, now)
 		maps.DeleteFunc(w.notBegun, func(number int64, _ time.Time) bool { return number < whole.Number })
 	}
 	if w.taken.IsZero() {
 		s.fault = errors.Join(s.fault, fmt.Errorf("its backup %s is dated in the future, so its age is not known. Check the clocks here and on %s", whole.Name(), whole.Node))
 		return s
 	}
-	s.state, s.newest = w.state, w.taken
+	s.number, s.newest = w.number, w.taken
 	// A sender that was cut off has nothing that was written since, however late it has stored its data.
 	if left, ok := w.own.leftBehind(whole); ok && left.Before(s.newest) {
 		s.newest = left
@@ -123,7 +123,7 @@ func (w *watch) see(l *model.Listing, began time.Time, now moment) (s sight) {
 }
 
 // instantOf returns when a backup was taken at the earliest, or zero.
-func (w *watch) instantOf(s *model.State, now moment) time.Time {
+func (w *watch) instantOf(s *model.Backup, now moment) time.Time {
 	const tolerance = 2 * time.Second // Clocks that are kept in step differ by less.
 	var earliest time.Time
 	for number, at := range w.notBegun {

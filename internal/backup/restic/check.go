@@ -26,10 +26,10 @@ var (
 
 // runCheck returns errFaulty if the index, a tree or the data that were read have an error. An unreadable snapshot file
 // does not count, because it affects only its own backup.
-func (r *Repository) runCheck(ctx context.Context, lockPatience time.Duration, extent ...string) error {
+func (r *Repository) runCheck(ctx context.Context, lockTimeout time.Duration, extent ...string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	checking := &run{args: append([]string{"check", "--quiet"}, extent...), lockPatience: lockPatience}
+	checking := &run{args: append([]string{"check", "--quiet"}, extent...), lockTimeout: lockTimeout}
 	checking.said.heard = func(text []byte) {
 		if line := saysPackIsMissing().Find(text); line != nil {
 			cancel(fmt.Errorf("%w: %s", errFaulty, line))
@@ -76,7 +76,7 @@ func (r *Repository) recordDamage(ctx context.Context, c *catalog, n note, tags 
 	} else {
 		c.apply(n)
 	}
-	r.Memory.noteDoubt(c)
+	r.Memory.noteCorruption(c)
 	if notStored != nil && notKept != nil {
 		return fmt.Errorf("the damage could be recorded neither in the repository (%w) nor on this machine (%w)", notStored, notKept)
 	}
@@ -86,10 +86,10 @@ func (r *Repository) recordDamage(ctx context.Context, c *catalog, n note, tags 
 // readBack has restic check its index and trees, and the next part of its data.
 func (r *Repository) readBack(ctx context.Context, c *catalog) error {
 	next := c.settings
-	next.Tended, next.Part = time.Now().UTC(), next.Part+1
+	next.Maintained, next.Part = time.Now().UTC(), next.Part+1
 	part := (next.Part-1)%Parts + 1
 	if part == Parts {
-		next.Checked = next.Tended
+		next.Checked = next.Maintained
 	}
 	if err := r.check(ctx, c, fmt.Sprintf("--read-data-subset=%d/%d", part, Parts)); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (r *Repository) readBack(ctx context.Context, c *catalog) error {
 	return r.addNote(ctx, c, note{Settings: &next}, nil)
 }
 
-func (c *catalog) isReadBackDue() bool { return time.Since(c.Tended).Abs() >= tendPeriod }
+func (c *catalog) isReadBackDue() bool { return time.Since(c.Maintained).Abs() >= maintenancePeriod }
 
 // ReadBackIfIdle does the daily verification for a repository that receives no backups. A timer calls it each night.
 func (r *Repository) ReadBackIfIdle(ctx context.Context) error {
@@ -111,7 +111,7 @@ func (r *Repository) ReadBackIfIdle(ctx context.Context) error {
 // readBackIfIdle leaves the work to a daily backup, because that prunes only when it finds the read-back due.
 func (r *Repository) readBackIfIdle(ctx context.Context, c *catalog) error {
 	newest := c.newest()
-	if newest == nil || c.ID == "" || c.damage != "" || time.Since(newest.Time).Abs() < tendPeriod || time.Since(c.Tended).Abs() < tendPeriod/2 {
+	if newest == nil || c.ID == "" || c.damage != "" || time.Since(newest.Time).Abs() < maintenancePeriod || time.Since(c.Maintained).Abs() < maintenancePeriod/2 {
 		return nil
 	}
 	if err := r.readBack(ctx, c); err != nil || len(c.unreadable) > 0 {

@@ -23,7 +23,7 @@ func TestSnapshotReadsTheRepositoryBack(t *testing.T) {
 	for i := range w.catalog.notes { // That spares their copies.
 		w.catalog.notes[i].of.Host = hostPrefix
 	}
-	w.request.IsUrgent, w.catalog.Tended = true, time.Now().Add(-tendPeriod)
+	w.request.IsUrgent, w.catalog.Maintained = true, time.Now().Add(-maintenancePeriod)
 	if _, err := w.Prune(t.Context(), nil); !errors.Is(err, model.ErrDamaged) || !strings.Contains(err.Error(), RepairCommand) {
 		t.Errorf("a missing pack gives %v", err)
 	}

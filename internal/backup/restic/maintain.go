@@ -15,7 +15,7 @@ import (
 const (
 	// maintenancePeriod is how often a part of the repository is verified, and the repository is pruned. Both lock all
 	// senders out.
-	tendPeriod = 24 * time.Hour
+	maintenancePeriod = 24 * time.Hour
 	// Parts is the number of parts into which the daily verification divides the repository.
 	Parts = 30
 	// orphanAge is how much older than the newest backup data without a note must be to be forgotten. Younger data may
@@ -23,7 +23,7 @@ const (
 	orphanAge = 24 * time.Hour
 	// keptUnpins is how many notes that remove a pin outlast their backups. They distinguish a deleted snapshot from
 	// one that has vanished.
-	keptReleases = 32
+	keptUnpins = 32
 )
 
 // RepairCommand is what errors advise for a corrupt repository. A program that has another command for that replaces
@@ -31,7 +31,7 @@ const (
 const RepairCommand = "urbdadm backup RESOURCE --repair"
 
 // Do carries out an operation on the repository.
-func (r *Repository) Do(ctx context.Context, o model.Order) (out model.Outcome, _ error) {
+func (r *Repository) Do(ctx context.Context, o model.Operation) (out model.Outcome, _ error) {
 	c, err := r.readCatalog(ctx)
 	if isNew := errors.Is(err, errMissing) || err == nil && c.isNew(); isNew && o.Task == model.Create {
 		c, err = r.create(ctx, c, "")
@@ -41,32 +41,32 @@ func (r *Repository) Do(ctx context.Context, o model.Order) (out model.Outcome, 
 	if err != nil {
 		return out, err
 	}
-	var s *state
-	if o.Task == model.Hold || o.Task == model.Release || o.Task == model.Suspect {
-		if s, err = c.choose(o.State); err != nil {
+	var s *backup
+	if o.Task == model.AddPin || o.Task == model.RemovePin || o.Task == model.MarkSuspect {
+		if s, err = c.choose(o.Backup); err != nil {
 			return out, err
 		}
-		out.State = s.State
+		out.Backup = s.Backup
 	}
 	isBusy := false
 	switch o.Task {
 	case model.Watch:
 		isBusy, err = r.isLocked(ctx)
-	case model.Hold:
-		err = r.hold(ctx, c, s, o.Holder)
-	case model.Release:
-		ending := slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { return o.Holder != "" && h != o.Holder })
+	case model.AddPin:
+		err = r.pin(ctx, c, s, o.Holder)
+	case model.RemovePin:
+		ending := slices.DeleteFunc(slices.Clone(s.Pins), func(h string) bool { return o.Holder != "" && h != o.Holder })
 		if len(ending) > 0 {
-			err = r.addNote(ctx, c, note{Data: s.key, Release: ending}, nil)
+			err = r.addNote(ctx, c, note{Data: s.key, Unpin: ending}, nil)
 		}
-	case model.Suspect:
+	case model.MarkSuspect:
 		if !s.isLost {
 			err = r.recordDamage(ctx, c, note{Data: s.key, Damage: "a check has failed"})
 		}
-	case model.Tend:
+	case model.Maintain:
 		_ = r.protectNotes(ctx, c) // A full store has to be pruned all the same, and each backup warns of the failure.
-		if err = r.setRule(ctx, c, o.Care.Keep); err == nil {
-			err = r.tend(ctx, c, o.Care.Frees)
+		if err = r.setRetention(ctx, c, o.Maintenance.Retention); err == nil {
+			err = r.maintain(ctx, c, o.Maintenance.FreeSpace)
 		}
 	case model.Repair:
 		err = r.repair(ctx, c)
@@ -76,21 +76,21 @@ func (r *Repository) Do(ctx context.Context, o model.Order) (out model.Outcome, 
 	return out, err
 }
 
-func (r *Repository) setRule(ctx context.Context, c *catalog, k *model.Keep) error {
-	if k == nil || *k == c.Keep {
+func (r *Repository) setRetention(ctx context.Context, c *catalog, k *model.Retention) error {
+	if k == nil || *k == c.Retention {
 		return nil
 	}
 	if err := k.Check(); err != nil {
 		return err
 	}
 	next := c.settings
-	next.Keep = *k
+	next.Retention = *k
 	return r.addNote(ctx, c, note{Settings: &next}, nil)
 }
 
 // pin stores a pin, and then lists the repository again, because the backup may have been forgotten meanwhile.
-func (r *Repository) hold(ctx context.Context, c *catalog, s *state, holder string) error {
-	if err := r.addNote(ctx, c, note{Data: s.key, Hold: holder}, nil); err != nil {
+func (r *Repository) pin(ctx context.Context, c *catalog, s *backup, holder string) error {
+	if err := r.addNote(ctx, c, note{Data: s.key, Pin: holder}, nil); err != nil {
 		return err
 	}
 	again, err := r.readCatalog(ctx)
@@ -100,7 +100,7 @@ func (r *Repository) hold(ctx context.Context, c *catalog, s *state, holder stri
 	if _, err := again.choose(s.Name()); err != nil {
 		return err
 	}
-	if held := again.state(s.key); held == nil || !slices.Contains(held.Holds, holder) {
+	if held := again.backup(s.key); held == nil || !slices.Contains(held.Pins, holder) {
 		return errors.New("the repository does not list the note that restic has just stored. Check the store")
 	}
 	return nil
@@ -109,7 +109,7 @@ func (r *Repository) hold(ctx context.Context, c *catalog, s *state, holder stri
 // maintain forgets the backups that are no longer needed. Once in each maintenancePeriod it also verifies a part and
 // prunes, and with frees it prunes at once. Nothing is removed from a repository that needs a repair. Nothing is pruned
 // without a check just before, because restic's pruning can lose data if the index refers to packs that are gone.
-func (r *Repository) tend(ctx context.Context, c *catalog, frees bool) (err error) {
+func (r *Repository) maintain(ctx context.Context, c *catalog, frees bool) (err error) {
 	if c.damage != "" {
 		return fmt.Errorf("nothing is removed while the repository needs a repair: %s. Run '%s'", c.damage, RepairCommand)
 	}
@@ -177,7 +177,7 @@ func (r *Repository) forget(ctx context.Context, c *catalog) error {
 	if err := r.forgetAll(ctx, unneeded); err != nil {
 		return err
 	}
-	c.states = slices.DeleteFunc(fresh.states, func(s state) bool { return slices.Contains(unneeded, s.data.ID) })
+	c.backups = slices.DeleteFunc(fresh.backups, func(s backup) bool { return slices.Contains(unneeded, s.data.ID) })
 	return nil
 }
 
@@ -187,13 +187,13 @@ func (c *catalog) unneeded() (ids []string) {
 	if newest == nil {
 		return nil
 	}
-	needed, isKept := c.Keep.Needed(c.listing().States), map[string]bool{}
-	for _, s := range c.states {
+	needed, isKept := c.Retention.Needed(c.listing().Backups), map[string]bool{}
+	for _, s := range c.backups {
 		isKept[s.key] = needed[s.Number]
 	}
 	for _, s := range c.snapshots {
 		key := s.tag(dataTag)
-		if _, isState := isKept[key]; !isState && key != "" {
+		if _, isBackup := isKept[key]; !isBackup && key != "" {
 			isKept[key] = newest.data.Time.Sub(s.Time) < orphanAge
 		}
 		if key != "" && !isKept[key] {
@@ -203,16 +203,16 @@ func (c *catalog) unneeded() (ids []string) {
 	hasSettings, hasRepair, releases := false, false, 0
 	for i, n := range slices.Backward(c.notes) {
 		isNeeded := isKept[n.Data] && n.Damage == "" || n.Settings != nil && !hasSettings
-		if n.IsMended { // It goes only after the damage that it ends.
+		if n.IsRepaired { // It goes only after the damage that it ends.
 			isNeeded = slices.ContainsFunc(c.notes[:i], func(earlier note) bool { return earlier.Damage != "" })
 		}
 		// The inventory of a node that lists the repository later needs these notes. Those that 0.6 has written were
 		// not meant for that.
 		switch {
 		case !n.of.hasOwnHost():
-		case n.IsMended && !hasRepair:
+		case n.IsRepaired && !hasRepair:
 			isNeeded, hasRepair = true, true
-		case len(n.Release) > 0 && releases < keptReleases:
+		case len(n.Unpin) > 0 && releases < keptUnpins:
 			isNeeded, releases = true, releases+1
 		}
 		hasSettings = hasSettings || n.Settings != nil

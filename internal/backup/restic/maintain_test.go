@@ -18,7 +18,7 @@ func repositoryAt(t *testing.T, location string) *Repository {
 	return &Repository{Location: location, Password: "open-sesame", Env: []string{"RESTIC_CACHE_DIR=" + t.TempDir()}}
 }
 
-func TestTendsOnceADay(t *testing.T) {
+func TestMaintainsOnceADay(t *testing.T) {
 	r := repositoryAt(t, t.TempDir())
 	if err := errors.Join(os.CopyFS(r.Location, os.DirFS("e2e/testdata/0.6")), os.Mkdir(r.Location+"/locks", 0o700)); err != nil {
 		t.Fatal(err)
@@ -27,12 +27,12 @@ func TestTendsOnceADay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Tended, c.Part = time.Now().Add(-tendPeriod), Parts-1
-	if err := errors.Join(r.tend(t.Context(), c, false), r.tend(t.Context(), c, false)); err != nil {
+	c.Maintained, c.Part = time.Now().Add(-maintenancePeriod), Parts-1
+	if err := errors.Join(r.maintain(t.Context(), c, false), r.maintain(t.Context(), c, false)); err != nil {
 		t.Fatal(err)
 	}
-	out, err := r.Do(t.Context(), model.Order{Task: model.Watch})
-	if err != nil || c.Part != Parts || out.ReadBack.IsZero() || len(out.States) != 2 || out.IsBusy {
+	out, err := r.Do(t.Context(), model.Operation{Task: model.Watch})
+	if err != nil || c.Part != Parts || out.ReadBack.IsZero() || len(out.Backups) != 2 || out.IsBusy {
 		t.Errorf("after %d parts: %+v, %v", c.Part, out, err)
 	}
 }
@@ -57,7 +57,7 @@ func TestStoreThatFails(t *testing.T) {
 				store.Close()
 			}
 			defer store.Close()
-			_, err := repositoryAt(t, "rest:"+store.URL).Do(t.Context(), model.Order{})
+			_, err := repositoryAt(t, "rest:"+store.URL).Do(t.Context(), model.Operation{})
 			if t.Log(err); err == nil || errors.Is(err, model.ErrNoCatalog) || !strings.Contains(err.Error(), c.said) {
 				t.Errorf("want %q", c.said)
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/model"
 	"github.com/urbd/urbd/internal/filelock"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -23,33 +23,33 @@ import (
 
 // Memory says where a machine keeps those records. The zero value keeps nothing.
 type Memory struct {
-	VarLib string // The root of the node's state files.
-	Place  string // The repository, as the user names it.
+	VarLib      string // The root of the node's state files.
+	Destination string // The repository, as the user names it.
 
-	Resource string // The resource of this node that stores there, or "". Only such a repository has an inventory.
-	IsHome   bool   // The name of Resource stands for the repository.
+	Resource  string // The resource of this node that stores there, or "". Only such a repository has an inventory.
+	IsDefault bool   // The name of Resource stands for the repository.
 
 	HasNodeKeys bool // The repository is opened with the keys that this node keeps, and not with others from the command line.
 }
 
 // A keptDamage is a note of corruption that could not be stored in the repository.
 type keptDamage struct {
-	Data       string `json:"data,omitempty"`
-	Damage     string `json:"damage"`
-	RepairTurn int64  `json:"repair-turn"` // The catalog's value. A repair from any machine changes that, which voids this record.
+	Data           string `json:"data,omitempty"`
+	Damage         string `json:"damage"`
+	RepairSequence int64  `json:"repair-turn"` // The catalog's value. A repair from any machine changes that, which voids this record.
 }
 
 var damageFile = stored.Kind{Next: "Run '" + RepairCommand + "'"}
 
 func (m Memory) damagePath(c *catalog) string {
-	return kept.BackupDamage.Path(m.VarLib, fmt.Sprintf("%.8x", sha256.Sum256([]byte(m.Place+"\x00"+c.ID))))
+	return statefile.BackupDamage.Path(m.VarLib, fmt.Sprintf("%.8x", sha256.Sum256([]byte(m.Destination+"\x00"+c.ID))))
 }
 
 func (m Memory) keepDamage(c *catalog, n note) error {
 	if m.VarLib == "" {
 		return errors.New("it has no folder for that")
 	}
-	return damageFile.Write(m.damagePath(c), keptDamage{n.Data, n.Damage, c.repairTurn})
+	return damageFile.Write(m.damagePath(c), keptDamage{n.Data, n.Damage, c.repairSequence})
 }
 
 func (m Memory) dropDamage(c *catalog) {
@@ -68,7 +68,7 @@ func (m Memory) recallDamage(c *catalog) {
 	case stored.IsRefused(err):
 		c.apply(note{Damage: "this machine has found damage, and its record of that cannot be read"})
 	case err != nil:
-	case c.isRepairedSince(d.RepairTurn):
+	case c.isRepairedSince(d.RepairSequence):
 		m.dropDamage(c)
 	default:
 		c.apply(note{Data: d.Data, Damage: d.Damage})
@@ -77,38 +77,38 @@ func (m Memory) recallDamage(c *catalog) {
 
 // isRepairedSince compares for inequality and not for order, because sequence numbers are reused when the newest notes
 // are lost.
-func (c *catalog) isRepairedSince(repairTurn int64) bool {
-	return c.repairTurn != 0 && c.repairTurn != repairTurn
+func (c *catalog) isRepairedSince(repairSequence int64) bool {
+	return c.repairSequence != 0 && c.repairSequence != repairSequence
 }
 
 // An inventory lists the backups that this node has seen in a repository, and that should still be there.
 type inventory struct {
 	farcopy.Findings
-	ID         string            `json:"id"`
-	Keep       model.Keep        `json:"keep"`
-	RepairTurn int64             `json:"repair-turn"`
-	States     []rememberedState `json:"states"`
-	Changed    time.Time         `json:"changed"`
+	ID             string             `json:"id"`
+	Retention      model.Retention    `json:"keep"`
+	RepairSequence int64              `json:"repair-turn"`
+	Backups        []rememberedBackup `json:"states"`
+	Changed        time.Time          `json:"changed"`
 }
 
-type rememberedState struct {
+type rememberedBackup struct {
 	Key    string    `json:"key"`
 	Number int64     `json:"number"`
 	Time   time.Time `json:"time"`
-	Holds  []string  `json:"holds,omitempty"`
+	Pins   []string  `json:"holds,omitempty"`
 }
 
-func (s *state) remembered() rememberedState {
-	return rememberedState{s.key, s.Number, s.Time, slices.Concat(s.Holds)}
+func (s *backup) remembered() rememberedBackup {
+	return rememberedBackup{s.key, s.Number, s.Time, slices.Concat(s.Pins)}
 }
 
-func (s rememberedState) state() model.State {
-	return model.State{Number: s.Number, Source: model.Source{Time: s.Time}, Holds: s.Holds}
+func (s rememberedBackup) backup() model.Backup {
+	return model.Backup{Number: s.Number, Source: model.Source{Time: s.Time}, Pins: s.Pins}
 }
 
 // String returns the name of the backup, with those of its snapshots.
-func (s rememberedState) String() string {
-	full := s.state()
+func (s rememberedBackup) String() string {
+	full := s.backup()
 	if names := full.Snapshots(); len(names) > 0 {
 		return fmt.Sprintf("%s (snapshot %s)", full.Name(), strings.Join(names, ", "))
 	}
@@ -119,47 +119,47 @@ func (s rememberedState) String() string {
 // vanished only if it is pinned, or if the retention policy keeps it. It stays in the inventory until that ends, or
 // until a repair.
 func (old inventory) after(c *catalog) inventory {
-	next := inventory{ID: c.ID, Keep: c.Keep, RepairTurn: c.repairTurn, Changed: old.Changed}
+	next := inventory{ID: c.ID, Retention: c.Retention, RepairSequence: c.repairSequence, Changed: old.Changed}
 	if c.ID == "" && old.ID != "" { // The settings have vanished too.
-		next.ID, next.Keep = old.ID, old.Keep
+		next.ID, next.Retention = old.ID, old.Retention
 	}
-	if c.repairTurn == 0 {
-		next.RepairTurn = old.RepairTurn
+	if c.repairSequence == 0 {
+		next.RepairSequence = old.RepairSequence
 	}
-	if old.ID != "" && next.ID != old.ID || c.isRepairedSince(old.RepairTurn) {
-		old.States = nil
+	if old.ID != "" && next.ID != old.ID || c.isRepairedSince(old.RepairSequence) {
+		old.Backups = nil
 	}
-	var gone []rememberedState
-	var all []model.State
-	for _, s := range old.States {
-		if c.state(s.Key) == nil {
-			s.Holds = c.unreleased(s)
-			gone, all = append(gone, s), append(all, s.state())
+	var gone []rememberedBackup
+	var all []model.Backup
+	for _, s := range old.Backups {
+		if c.backup(s.Key) == nil {
+			s.Pins = c.remainingPins(s)
+			gone, all = append(gone, s), append(all, s.backup())
 		}
 	}
-	for _, s := range c.states {
-		all = append(all, s.remembered().state())
+	for _, s := range c.backups {
+		all = append(all, s.remembered().backup())
 		if !s.isLost { // A backup that is known to be lost is not missed.
-			next.States = append(next.States, s.remembered())
+			next.Backups = append(next.Backups, s.remembered())
 		}
 	}
-	slices.SortStableFunc(all, func(a, b model.State) int { return compareStates(&a, &b) })
-	neededThen, neededNow := old.Keep.Needed(all), next.Keep.Needed(all)
+	slices.SortStableFunc(all, func(a, b model.Backup) int { return compareBackups(&a, &b) })
+	neededThen, neededNow := old.Retention.Needed(all), next.Retention.Needed(all)
 	for _, s := range gone {
 		if neededThen[s.Number] && neededNow[s.Number] {
-			next.States, next.Vanished = append(next.States, s), append(next.Vanished, s.String())
+			next.Backups, next.Vanished = append(next.Backups, s), append(next.Vanished, s.String())
 		}
 	}
 	if err := c.unreadableError(); err != nil {
 		next.Unreadable = err.Error()
 	}
-	next.Doubt = c.damage
+	next.Corruption = c.damage
 	return next
 }
 
 // remainingPins returns the pins of a backup that no note has removed.
-func (c *catalog) unreleased(s rememberedState) []string {
-	holds := slices.Clone(s.Holds)
+func (c *catalog) remainingPins(s rememberedBackup) []string {
+	holds := slices.Clone(s.Pins)
 	for _, n := range c.notes {
 		if n.Data == s.Key {
 			holds = n.applyTo(holds)
@@ -171,7 +171,7 @@ func (c *catalog) unreleased(s rememberedState) []string {
 // takeInventory compares a catalog with the inventory, and sets c.vanished. c is nil if there is no repository. began
 // is when the listing of c began.
 func (m Memory) takeInventory(c *catalog, began time.Time) {
-	if c == nil && !m.IsHome {
+	if c == nil && !m.IsDefault {
 		return
 	} else if c == nil {
 		c = &catalog{}
@@ -208,9 +208,9 @@ func (m Memory) noteOpenError(err error) {
 }
 
 // noteCorruption records the corruption in c at once, for health.
-func (m Memory) noteDoubt(c *catalog) {
+func (m Memory) noteCorruption(c *catalog) {
 	m.update(func(i inventory) inventory {
-		i.Doubt = c.damage
+		i.Corruption = c.damage
 		return i
 	})
 }
@@ -220,8 +220,8 @@ func (m Memory) update(change func(inventory) inventory) {
 	if m.Resource == "" {
 		return
 	}
-	path := kept.Inventory.Path(m.VarLib, m.Resource)
-	dir := kept.Inventory.Folder(m.VarLib)
+	path := statefile.Inventory.Path(m.VarLib, m.Resource)
+	dir := statefile.Inventory.Folder(m.VarLib)
 	_ = atomicfile.MakeDir(dir)
 	lock, err := os.Open(dir)
 	if err != nil {
@@ -233,19 +233,19 @@ func (m Memory) update(change func(inventory) inventory) {
 	}
 	var file farcopy.InventoryFile[inventory]
 	if farcopy.InventoryKind.Read(path, &file) != nil { // A damaged file is replaced.
-		file.Places = nil
+		file.Destinations = nil
 	}
-	old, isKnown := file.Places[m.Place]
+	old, isKnown := file.Destinations[m.Destination]
 	next := change(old)
-	if isKnown && reflect.DeepEqual(old, next) && (!m.IsHome || len(file.Places) == 1) {
+	if isKnown && reflect.DeepEqual(old, next) && (!m.IsDefault || len(file.Destinations) == 1) {
 		_ = os.Chtimes(path, time.Time{}, time.Now()) // See farcopy.LastInventory.
 		return
 	}
-	if file.Places == nil || m.IsHome { // The earlier places of the resource are no longer watched.
-		file.Places = map[string]inventory{}
+	if file.Destinations == nil || m.IsDefault { // The earlier places of the resource are no longer watched.
+		file.Destinations = map[string]inventory{}
 	}
 	next.Changed = time.Now().UTC()
-	file.Places[m.Place] = next
+	file.Destinations[m.Destination] = next
 	_ = farcopy.InventoryKind.Write(path, file)
 }
 

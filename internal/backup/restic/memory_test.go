@@ -9,14 +9,14 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-func TestWhichStatesHaveVanished(t *testing.T) {
+func TestWhichBackupsHaveVanished(t *testing.T) {
 	// The retention policy keeps the backups 3 and 4, with the keys 5 and 7. Backup 1, with the key 1, is a snapshot.
 	fill := func() *shelf {
 		s := &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
-		s.note("rule", note{Settings: &settings{ID: "R", Keep: model.Keep{Last: 2}}})
-		s.state(1, "snapshot.a")
+		s.note("rule", note{Settings: &settings{ID: "R", Retention: model.Retention{Last: 2}}})
+		s.backup(1, "snapshot.a")
 		for number := range int64(3) {
-			s.state(2 + number)
+			s.backup(2 + number)
 		}
 		return s
 	}
@@ -26,12 +26,12 @@ func TestWhichStatesHaveVanished(t *testing.T) {
 		vanished []string // These are the ends of their names.
 	}{
 		"the rule removes a state":   {nil, []string{"data-3", "note-3"}, nil},
-		"a new state displaces one":  {func(s *shelf) { s.state(5) }, []string{"data-5", "note-5"}, nil},
+		"a new state displaces one":  {func(s *shelf) { s.backup(5) }, []string{"data-5", "note-5"}, nil},
 		"a new rule removes a state": {func(s *shelf) { s.note("new", note{Settings: &settings{ID: "R"}}) }, []string{"data-5"}, nil},
-		"a wider rule comes too late": {func(s *shelf) { s.note("new", note{Settings: &settings{ID: "R", Keep: model.Keep{Last: 9}}}) },
+		"a wider rule comes too late": {func(s *shelf) { s.note("new", note{Settings: &settings{ID: "R", Retention: model.Retention{Last: 9}}}) },
 			[]string{"data-3"}, nil},
-		"a snapshot is deleted":     {func(s *shelf) { s.note("end", note{Data: "1", Release: []string{"snapshot.a"}}) }, []string{"data-1", "note-1"}, nil},
-		"a repair accepts the loss": {func(s *shelf) { s.note("repair", note{IsMended: true}) }, []string{"data-1"}, nil},
+		"a snapshot is deleted":     {func(s *shelf) { s.note("end", note{Data: "1", Unpin: []string{"snapshot.a"}}) }, []string{"data-1", "note-1"}, nil},
+		"a repair accepts the loss": {func(s *shelf) { s.note("repair", note{IsRepaired: true}) }, []string{"data-1"}, nil},
 		"another repository":        {func(s *shelf) { s.note("new", note{Settings: &settings{ID: "S"}}) }, []string{"data-1"}, nil},
 		"a snapshot loses its note": {nil, []string{"note-1"}, []string{"-1 (snapshot a)"}},
 		"the newest loses its data": {nil, []string{"data-7"}, []string{"-4"}},
@@ -60,9 +60,9 @@ func TestWhichStatesHaveVanished(t *testing.T) {
 }
 
 func TestRepairOnAnotherMachineEndsKeptDamage(t *testing.T) {
-	m, s := Memory{VarLib: t.TempDir(), Place: "restic:/srv/repo"}, &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
-	s.state(1)
-	s.note("earlier repair", note{IsMended: true})
+	m, s := Memory{VarLib: t.TempDir(), Destination: "restic:/srv/repo"}, &shelf{now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)}
+	s.backup(1)
+	s.note("earlier repair", note{IsRepaired: true})
 	look := func() *catalog {
 		c, err := catalogOf(s.all)
 		if err != nil {
@@ -74,11 +74,11 @@ func TestRepairOnAnotherMachineEndsKeptDamage(t *testing.T) {
 	if err := m.keepDamage(look(), note{Damage: "a bad index"}); err != nil {
 		t.Fatal(err)
 	}
-	if l := look().listing(); !l.IsInDoubt || l.LastWhole() != nil {
+	if l := look().listing(); !l.NeedsRepair || l.LastVerified() != nil {
 		t.Errorf("the damage is forgotten: %+v", l)
 	}
-	s.note("repair", note{IsMended: true})
-	if l := look().listing(); l.IsInDoubt {
+	s.note("repair", note{IsRepaired: true})
+	if l := look().listing(); l.NeedsRepair {
 		t.Errorf("the damage outlasts the repair: %+v", l)
 	}
 }

@@ -35,7 +35,7 @@ func findFusermount() (string, error) {
 }
 
 // mountData mounts the data of a backup. ctx bounds only the start.
-func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err error) {
+func (r *Repository) mountData(ctx context.Context, s *backup) (_ *mount, err error) {
 	fusermount, err := findFusermount()
 	if err != nil {
 		return nil, errors.New("restic needs the program fusermount to read a backup. Install the package fuse3")
@@ -45,7 +45,7 @@ func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err err
 		return nil, err
 	}
 	defer os.Remove(point)
-	life, stop := context.WithCancel(context.WithoutCancel(ctx))
+	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
 	m := &mount{stop: stop, ended: make(chan struct{})}
 	m.waiters.Add(1)
 	defer m.waiters.Add(-1)
@@ -53,7 +53,7 @@ func (r *Repository) mountData(ctx context.Context, s *state) (_ *mount, err err
 	isIdle := func() bool { return m.waiters.Load() == 0 }
 	go func() {
 		defer close(m.ended)
-		m.err = r.do(life, &run{args: []string{"mount", "--no-lock", "--quiet", "--tag", dataTag + s.key, point}, isIdle: isIdle})
+		m.err = r.do(lifetime, &run{args: []string{"mount", "--no-lock", "--quiet", "--tag", dataTag + s.key, point}, isIdle: isIdle})
 	}()
 	// O_PATH keeps Go's poller away from the folder.
 	fd := -1

@@ -23,10 +23,10 @@ import (
 
 // These are the tags of our snapshots. All have ownTag, and either dataTag or noteTag with a value.
 const (
-	ownTag   = "urbd"
-	dataTag  = "urbd-data="  // The value is a random key.
-	noteTag  = "urbd-note="  // The value is a note, in base64.
-	stateTag = "urbd-state=" // It tells a person the name and the key of a backup. No program reads it.
+	ownTag    = "urbd"
+	dataTag   = "urbd-data="  // The value is a random key.
+	noteTag   = "urbd-note="  // The value is a note, in base64.
+	backupTag = "urbd-state=" // It tells a person the name and the key of a backup. No program reads it.
 
 	// A note may have these beside its noteTag. They are no keys of the note, because 0.6 would refuse those.
 	settingsTag = "urbd-settings=" // With Backup. The value is a copy of the note of the settings, in base64.
@@ -42,28 +42,28 @@ var noteKind = stored.Kind{Next: "Remove that snapshot with 'restic forget'"}
 // A note is a metadata record that is stored as the tag of a small snapshot. So one run of restic reads all notes, and
 // needs no index for that.
 type note struct {
-	Turn int64 `json:"turn"` // It orders the notes, whatever the clocks say.
+	Sequence int64 `json:"turn"` // It orders the notes, whatever the clocks say.
 
-	Settings *settings `json:"settings,omitempty"` // They replace the earlier ones.
-	IsMended bool      `json:"mended,omitempty"`   // The whole repository has passed a check, so no earlier Damage counts.
+	Settings   *settings `json:"settings,omitempty"` // They replace the earlier ones.
+	IsRepaired bool      `json:"mended,omitempty"`   // The whole repository has passed a check, so no earlier Damage counts.
 
 	// Data is the key of the snapshot that the rest is about.
-	Data    string       `json:"data,omitempty"`
-	Tree    string       `json:"tree,omitempty"`    // With Backup. A snapshot that somebody has rewritten has another tree.
-	State   *model.State `json:"state,omitempty"`   // The data form this backup. The note's file has their table.
-	Hold    string       `json:"hold,omitempty"`    // This holder pins the backup.
-	Release []string     `json:"release,omitempty"` // These holders remove their pins.
-	Damage  string       `json:"damage,omitempty"`  // A read has failed. Backups share their data, so all are suspect.
+	Data   string        `json:"data,omitempty"`
+	Tree   string        `json:"tree,omitempty"`    // With Backup. A snapshot that somebody has rewritten has another tree.
+	Backup *model.Backup `json:"state,omitempty"`   // The data form this backup. The note's file has their table.
+	Pin    string        `json:"hold,omitempty"`    // This holder pins the backup.
+	Unpin  []string      `json:"release,omitempty"` // These holders remove their pins.
+	Damage string        `json:"damage,omitempty"`  // A read has failed. Backups share their data, so all are suspect.
 
 	of snapshot
 }
 
 type settings struct {
-	ID      string     `json:"id"` // It identifies the repository.
-	Keep    model.Keep `json:"keep"`
-	Tended  time.Time  `json:"tended"`           // When a part was last verified, and the repository pruned.
-	Part    int        `json:"part"`             // The number of parts that have been verified so far.
-	Checked time.Time  `json:"checked,omitzero"` // When a verification of all parts last completed.
+	ID         string          `json:"id"` // It identifies the repository.
+	Retention  model.Retention `json:"keep"`
+	Maintained time.Time       `json:"tended"`           // When a part was last verified, and the repository pruned.
+	Part       int             `json:"part"`             // The number of parts that have been verified so far.
+	Checked    time.Time       `json:"checked,omitzero"` // When a verification of all parts last completed.
 }
 
 // snapshot is what restic lists of one.
@@ -87,8 +87,8 @@ func (s *snapshot) tag(prefix string) string {
 func (s *snapshot) hasOwnHost() bool { return strings.HasPrefix(s.Host, hostPrefix) }
 
 // backup is a model.Backup with its snapshots.
-type state struct {
-	model.State
+type backup struct {
+	model.Backup
 	key        string
 	data, note snapshot
 
@@ -101,14 +101,14 @@ type state struct {
 // A catalog is the result of applying all notes of a repository in order.
 type catalog struct {
 	settings
-	settingsTurn int64 // That of their note.
+	settingsSequence int64 // That of their note.
 
-	snapshots  []snapshot
-	unreadable []string // The IDs of the snapshots that the store has, and that restic cannot load.
-	notes      []note   // They are sorted by their sequence numbers.
-	states     []state  // The oldest is first.
-	damage     string   // It is empty unless the repository needs a repair.
-	repairTurn int64    // The sequence number of the last note with IsRepaired.
+	snapshots      []snapshot
+	unreadable     []string // The IDs of the snapshots that the store has, and that restic cannot load.
+	notes          []note   // They are sorted by their sequence numbers.
+	backups        []backup // The oldest is first.
+	damage         string   // It is empty unless the repository needs a repair.
+	repairSequence int64    // The sequence number of the last note with IsRepaired.
 
 	vanished []string // These backups should be there by this node's inventory, and are not.
 }
@@ -134,7 +134,7 @@ func (r *Repository) readCatalog(ctx context.Context) (*catalog, error) {
 }
 
 func catalogOf(all []snapshot, unreadable ...string) (*catalog, error) {
-	c := &catalog{snapshots: all, unreadable: unreadable, settings: settings{Keep: model.DefaultKeep}}
+	c := &catalog{snapshots: all, unreadable: unreadable, settings: settings{Retention: model.DefaultRetention}}
 	for _, s := range all {
 		if text := s.tag(noteTag); text != "" {
 			n, err := decodeNote(s, text)
@@ -145,17 +145,17 @@ func catalogOf(all []snapshot, unreadable ...string) (*catalog, error) {
 		}
 	}
 	slices.SortFunc(c.notes, func(a, b note) int {
-		return cmp.Or(cmp.Compare(a.Turn, b.Turn), a.of.Time.Compare(b.of.Time), cmp.Compare(a.of.ID, b.of.ID))
+		return cmp.Or(cmp.Compare(a.Sequence, b.Sequence), a.of.Time.Compare(b.of.Time), cmp.Compare(a.of.ID, b.of.ID))
 	})
 	for _, n := range c.notes {
 		c.apply(n)
 	}
 	c.recoverSettings()
-	slices.SortStableFunc(c.states, func(a, b state) int { return compareStates(&a.State, &b.State) })
+	slices.SortStableFunc(c.backups, func(a, b backup) int { return compareBackups(&a.Backup, &b.Backup) })
 	return c, nil
 }
 
-func compareStates(a, b *model.State) int {
+func compareBackups(a, b *model.Backup) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time))
 }
 
@@ -163,21 +163,21 @@ func compareStates(a, b *model.State) int {
 // have no copy. The retention policy then becomes the widest one, because the default could remove backups that the
 // lost policy has kept.
 func (c *catalog) recoverSettings() {
-	for _, s := range c.states {
+	for _, s := range c.backups {
 		spare, err := decodeNote(s.note, s.note.tag(settingsTag))
-		if err == nil && spare.Settings != nil && spare.Turn > c.settingsTurn {
-			c.settings, c.settingsTurn = *spare.Settings, spare.Turn
+		if err == nil && spare.Settings != nil && spare.Sequence > c.settingsSequence {
+			c.settings, c.settingsSequence = *spare.Settings, spare.Sequence
 		}
 	}
 	if c.hasLostSettings() {
-		c.Keep = model.Keep{Last: model.MaxKept}
+		c.Retention = model.Retention{Last: model.MaxKept}
 	}
 }
 
-func (c *catalog) hasLostSettings() bool { return c.settingsTurn == 0 && len(c.states) > 0 }
+func (c *catalog) hasLostSettings() bool { return c.settingsSequence == 0 && len(c.backups) > 0 }
 
 // isNew reports whether the repository has nothing of urbd's.
-func (c *catalog) isNew() bool { return c.ID == "" && len(c.states) == 0 }
+func (c *catalog) isNew() bool { return c.ID == "" && len(c.backups) == 0 }
 
 func decodeNote(s snapshot, text string) (n note, _ error) {
 	name := fmt.Sprintf("the tag of the snapshot %.8s", s.ID)
@@ -189,10 +189,10 @@ func decodeNote(s snapshot, text string) (n note, _ error) {
 	}
 	switch {
 	case err != nil:
-	case n.State != nil && n.State.Check() != nil:
-		err = noteKind.Refuse(name, n.State.Check())
-	case n.Settings != nil && n.Settings.Keep.Check() != nil:
-		err = noteKind.Refuse(name, n.Settings.Keep.Check())
+	case n.Backup != nil && n.Backup.Check() != nil:
+		err = noteKind.Refuse(name, n.Backup.Check())
+	case n.Settings != nil && n.Settings.Retention.Check() != nil:
+		err = noteKind.Refuse(name, n.Settings.Retention.Check())
 	}
 	if n.of = s; err != nil {
 		return n, fmt.Errorf("%w: %w", model.ErrDamaged, err)
@@ -202,24 +202,24 @@ func decodeNote(s snapshot, text string) (n note, _ error) {
 
 func (c *catalog) apply(n note) {
 	if n.Settings != nil {
-		c.settings, c.settingsTurn = *n.Settings, n.Turn
+		c.settings, c.settingsSequence = *n.Settings, n.Sequence
 	}
-	if n.Damage != "" || n.IsMended {
+	if n.Damage != "" || n.IsRepaired {
 		c.applyVerdict(n)
 	}
-	if n.State != nil && c.state(n.Data) == nil {
-		c.addState(n)
+	if n.Backup != nil && c.backup(n.Data) == nil {
+		c.addBackup(n)
 	}
-	if s := c.state(n.Data); s != nil {
-		s.Holds = n.applyTo(s.Holds)
+	if s := c.backup(n.Data); s != nil {
+		s.Pins = n.applyTo(s.Pins)
 	}
 }
 
 // applyTo returns the pins of the note's backup after the note.
 func (n *note) applyTo(holds []string) []string {
-	holds = slices.DeleteFunc(slices.Clone(holds), func(h string) bool { return h == n.Hold || slices.Contains(n.Release, h) })
-	if n.Hold != "" {
-		holds = append(holds, n.Hold)
+	holds = slices.DeleteFunc(slices.Clone(holds), func(h string) bool { return h == n.Pin || slices.Contains(n.Unpin, h) })
+	if n.Pin != "" {
+		holds = append(holds, n.Pin)
 	}
 	return holds
 }
@@ -227,15 +227,15 @@ func (n *note) applyTo(holds []string) []string {
 // applyVerdict applies a note of damage, or of the end of all damage.
 func (c *catalog) applyVerdict(n note) {
 	c.damage = n.Damage
-	if n.IsMended {
-		c.repairTurn = n.Turn
+	if n.IsRepaired {
+		c.repairSequence = n.Sequence
 	}
 	lost := n.of.tag(lostTag)
-	for i := range c.states {
-		s := &c.states[i]
+	for i := range c.backups {
+		s := &c.backups[i]
 		switch {
 		case s.isLost:
-		case n.IsMended:
+		case n.IsRepaired:
 			s.Damage = ""
 		case lost == "":
 			s.isVerified = false
@@ -252,21 +252,21 @@ func (c *catalog) applyVerdict(n note) {
 
 // addBackup adds the backup that a note commits. It skips a note without data, which an interrupted forget leaves
 // behind, unless the data may be in an unreadable snapshot.
-func (c *catalog) addState(n note) {
-	s := state{State: *n.State, key: n.Data, note: n.of}
+func (c *catalog) addBackup(n note) {
+	s := backup{Backup: *n.Backup, key: n.Data, note: n.of}
 	original := slices.IndexFunc(c.snapshots, func(d snapshot) bool { return d.Tree == n.Tree && d.tag(dataTag) == n.Data })
 	switch data := c.dataOf(n.Data); {
 	case original >= 0:
 		s.data = c.snapshots[original]
 	case data != nil:
 		s.data = *data
-		s.isLost, s.Whole, s.Damage = true, time.Time{}, "restic has rewritten its data, as it does when a part is lost"
+		s.isLost, s.VerifiedAt, s.Damage = true, time.Time{}, "restic has rewritten its data, as it does when a part is lost"
 	case len(c.unreadable) > 0:
-		s.isLost, s.Whole, s.Damage = true, time.Time{}, "restic cannot read the snapshot file of its data"
+		s.isLost, s.VerifiedAt, s.Damage = true, time.Time{}, "restic cannot read the snapshot file of its data"
 	default:
 		return
 	}
-	c.states = append(c.states, s)
+	c.backups = append(c.backups, s)
 }
 
 // dataOf returns the snapshot that has the data with a key, or nil.
@@ -293,36 +293,36 @@ func (c *catalog) snapshotsOf(keys []string) (ids []string) {
 }
 
 // backup returns the backup whose data have a key, or nil.
-func (c *catalog) state(key string) *state {
-	if i := slices.IndexFunc(c.states, func(s state) bool { return s.key == key }); i >= 0 {
-		return &c.states[i]
+func (c *catalog) backup(key string) *backup {
+	if i := slices.IndexFunc(c.backups, func(s backup) bool { return s.key == key }); i >= 0 {
+		return &c.backups[i]
 	}
 	return nil
 }
 
-func (c *catalog) newest() *state {
-	if len(c.states) == 0 {
+func (c *catalog) newest() *backup {
+	if len(c.backups) == 0 {
 		return nil
 	}
-	return &c.states[len(c.states)-1]
+	return &c.backups[len(c.backups)-1]
 }
 
 // choose selects a backup as model.Choose does.
-func (c *catalog) choose(word string) (*state, error) {
-	chosen, err := model.Choose(c.listing().States, word)
+func (c *catalog) choose(word string) (*backup, error) {
+	chosen, err := model.Choose(c.listing().Backups, word)
 	if err != nil {
 		return nil, err
 	}
-	return &c.states[slices.IndexFunc(c.states, func(s state) bool { return s.Number == chosen.Number && s.Time.Equal(chosen.Time) })], nil
+	return &c.backups[slices.IndexFunc(c.backups, func(s backup) bool { return s.Number == chosen.Number && s.Time.Equal(chosen.Time) })], nil
 }
 
 func (c *catalog) listing() model.Listing {
-	l := model.Listing{ID: c.ID, Keep: c.Keep, ReadsBack: true, ReadBack: c.Checked, TakesSeveral: true, IsInDoubt: c.damage != ""}
-	for _, s := range c.states {
+	l := model.Listing{ID: c.ID, Retention: c.Retention, ReadsBack: true, ReadBack: c.Checked, AllowsConcurrentSenders: true, NeedsRepair: c.damage != ""}
+	for _, s := range c.backups {
 		if c.damage != "" && !s.isVerified {
-			s.Whole = time.Time{}
+			s.VerifiedAt = time.Time{}
 		}
-		l.States = append(l.States, s.State)
+		l.Backups = append(l.Backups, s.Backup)
 	}
 	l.Warnings = c.warnings()
 	return l
@@ -330,9 +330,9 @@ func (c *catalog) listing() model.Listing {
 
 // addNote stores a note, and applies it to c. file writes the content of its file, and may be nil.
 func (r *Repository) addNote(ctx context.Context, c *catalog, n note, file func(io.Writer) error, tags ...string) error {
-	n.Turn = c.settingsTurn + 1
+	n.Sequence = c.settingsSequence + 1
 	if len(c.notes) > 0 {
-		n.Turn = max(n.Turn, c.notes[len(c.notes)-1].Turn+1)
+		n.Sequence = max(n.Sequence, c.notes[len(c.notes)-1].Sequence+1)
 	}
 	text, err := noteKind.Encode(n)
 	if err != nil {
@@ -360,8 +360,8 @@ func contentOf(text []byte) func(io.Writer) error {
 // copyNote stores a note once more, with the same sequence number. Applying a note twice changes nothing.
 func (r *Repository) copyNote(ctx context.Context, c *catalog, n note) error {
 	file := contentOf([]byte("A copy of " + n.of.ID + "\n")) // It shares no blob with the original, and nothing reads it.
-	if n.State != nil {
-		table, err := r.readFile(ctx, c.state(n.Data), n.of, noteFile, nil)
+	if n.Backup != nil {
+		table, err := r.readFile(ctx, c.backup(n.Data), n.of, noteFile, nil)
 		if err != nil {
 			return err
 		}
@@ -380,7 +380,7 @@ func (r *Repository) protectNotes(ctx context.Context, c *catalog) error {
 		}
 	}
 	for _, n := range slices.Backward(c.notes) {
-		if n.of.ID == "" || isProtected[n.of.tag(noteTag)] || slices.Contains(unneeded, n.of.ID) || n.State != nil && c.state(n.Data) == nil {
+		if n.of.ID == "" || isProtected[n.of.tag(noteTag)] || slices.Contains(unneeded, n.of.ID) || n.Backup != nil && c.backup(n.Data) == nil {
 			continue
 		}
 		if err := r.copyNote(ctx, c, n); err != nil {
@@ -406,7 +406,7 @@ func (c *catalog) warnings() (texts []string) {
 
 // copyOfSettings returns the tag that recoverSettings reads.
 func (c *catalog) copyOfSettings() (string, error) {
-	text, err := noteKind.Encode(note{Turn: c.settingsTurn, Settings: &c.settings})
+	text, err := noteKind.Encode(note{Sequence: c.settingsSequence, Settings: &c.settings})
 	return settingsTag + base64.RawURLEncoding.EncodeToString(text), err
 }
 
@@ -422,7 +422,7 @@ func (r *Repository) addFile(ctx context.Context, file func(io.Writer) error, ta
 	if err := file(content); err != nil {
 		return err
 	}
-	return r.do(ctx, &run{args: append(backupArgs(tags...), "--force", "--stdin", "--stdin-filename", noteFile), in: content, lockPatience: backupPatience})
+	return r.do(ctx, &run{args: append(backupArgs(tags...), "--force", "--stdin", "--stdin-filename", noteFile), in: content, lockTimeout: backupLockTimeout})
 }
 
 // backupArgs gives each snapshot a host name of its own. "restic forget" applies a policy to each group of host and paths, and

@@ -15,21 +15,23 @@ import (
 const lockLifetime = 30 * time.Minute
 
 // A checkpoint is a time up to which no pruning is known to have overlapped a Writer.
-type moment struct {
-	time time.Time
-	turn int64 // The sequence number of the settings.
+type checkpoint struct {
+	time     time.Time
+	sequence int64 // The sequence number of the settings.
 }
 
-func momentOf(c *catalog) moment { return moment{time.Now(), c.settingsTurn} }
+func checkpointOf(c *catalog) checkpoint { return checkpoint{time.Now(), c.settingsSequence} }
 
 // isLongAgo reports whether a lock from then may have become stale. Only the wall clock counts the time in which a machine sleeps.
-func (m moment) isLongAgo() bool {
+func (m checkpoint) isLongAgo() bool {
 	return max(time.Since(m.time), time.Since(m.time.Round(0)).Abs()) > lockLifetime-5*time.Minute
 }
 
 // mayBePrunedSince detects urbd's prunings by the settings, which urbd stores again before each one, and allows for
 // those of other programs once the lock may be stale.
-func (c *catalog) mayBePrunedSince(m moment) bool { return c.settingsTurn != m.turn || m.isLongAgo() }
+func (c *catalog) mayBePrunedSince(m checkpoint) bool {
+	return c.settingsSequence != m.sequence || m.isLongAgo()
+}
 
 // checkUnpruned has restic check the repository if a pruning may have run beside w. If that has lost anything, all that w has stored
 // is taken out again, and the index is made anew, because later backups would otherwise rely on the lost packs.
@@ -39,10 +41,10 @@ func (w *Writer) checkUnpruned(ctx context.Context) error {
 		return nil
 	}
 	// The pruning may still be running. A lock whose restic has died ends within its lifetime.
-	const patience = lockLifetime + time.Minute
-	patiently := func(args ...string) error { return r.do(ctx, &run{args: args, lockPatience: patience}) }
-	checked := momentOf(c)
-	err := r.runCheck(ctx, patience)
+	const idleTimeout = lockLifetime + time.Minute
+	runWaiting := func(args ...string) error { return r.do(ctx, &run{args: args, lockTimeout: idleTimeout}) }
+	checked := checkpointOf(c)
+	err := r.runCheck(ctx, idleTimeout)
 	if err == nil {
 		w.since = checked
 		w.catalog, err = r.readCatalog(ctx) // The check may have taken long.
@@ -50,9 +52,9 @@ func (w *Writer) checkUnpruned(ctx context.Context) error {
 	if !errors.Is(err, errFaulty) {
 		return err
 	}
-	err = patiently("rebuild-index", "--quiet")
+	err = runWaiting("rebuild-index", "--quiet")
 	if ids := c.snapshotsOf(w.keys); err == nil && len(ids) > 0 {
-		err = patiently(append([]string{"forget", "--quiet"}, ids...)...)
+		err = runWaiting(append([]string{"forget", "--quiet"}, ids...)...)
 	}
 	if err == nil {
 		err = r.check(ctx, c)

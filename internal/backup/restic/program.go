@@ -75,25 +75,25 @@ var (
 // A run of restic times out when it has neither read nor written for idleTimeout. restic itself keeps retrying an
 // unreachable store, newer releases for a quarter of an hour. A listing comes first in every command, and has the
 // shorter listTimeout.
-const firstPatience, patience = 45 * time.Second, 150 * time.Second
+const listTimeout, idleTimeout = 45 * time.Second, 150 * time.Second
 
 // backupLockTimeout covers the few seconds for which another sender's "restic forget" locks the repository. Failing at
 // once would waste all that the backup has read.
-const backupPatience = 30 * time.Second
+const backupLockTimeout = 30 * time.Second
 
 // A run is one start of restic.
 type run struct {
-	args     []string
-	in       *os.File  // It may be nil.
-	out      io.Writer // It may be nil.
-	dir      *os.File  // If it is not nil, it is the working folder, which need not be mounted anywhere.
-	patience time.Duration
+	args        []string
+	in          *os.File  // It may be nil.
+	out         io.Writer // It may be nil.
+	dir         *os.File  // If it is not nil, it is the working folder, which need not be mounted anywhere.
+	idleTimeout time.Duration
 
 	// isIdle is nil unless the run is a server, which takes no signal from the terminal. A server's timeout runs only
 	// while isIdle returns false.
 	isIdle func() bool
 
-	lockPatience time.Duration // How long the run is retried while the repository is locked.
+	lockTimeout time.Duration // How long the run is retried while the repository is locked.
 
 	said lastLines
 }
@@ -136,7 +136,7 @@ func (l *lastLines) all() string {
 }
 
 // summary returns the first line and the last two, without the stack trace that restic may print.
-func (l *lastLines) gist() string {
+func (l *lastLines) summary() string {
 	var lines []string
 	for line := range strings.Lines(l.all()) {
 		if isStack := strings.HasPrefix(line, "\t") || !strings.Contains(line, " "); !isStack && !slices.Contains(lines, line) {
@@ -201,7 +201,7 @@ func (r *Repository) do(ctx context.Context, c *run) error {
 			err = r.doOnce(ctx, c)
 		}
 		waited := time.Since(began)
-		if !errors.Is(err, errLocked) || waited >= c.lockPatience {
+		if !errors.Is(err, errLocked) || waited >= c.lockTimeout {
 			return err
 		}
 		if isFirst && r.Stderr != nil {
@@ -255,7 +255,7 @@ func (r *Repository) doOnce(ctx context.Context, c *run) error {
 	if err := restic.Start(); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	go r.watch(ctx, restic.Process.Pid, c, cmp.Or(c.patience, r.timeout, patience), cancel)
+	go r.watch(ctx, restic.Process.Pid, c, cmp.Or(c.idleTimeout, r.timeout, idleTimeout), cancel)
 	if err = restic.Wait(); err == nil || errors.Is(err, exec.ErrWaitDelay) { // An ssh of restic's may have kept the output open.
 		return context.Cause(ctx)
 	}
@@ -275,7 +275,7 @@ func (r *Repository) watch(ctx context.Context, pid int, c *run, limit time.Dura
 		} else if c.isIdle != nil && c.isIdle() {
 			since = time.Now()
 		} else if time.Since(since) > limit {
-			cancel(fmt.Errorf("%w for %v%s. Check the network and the store", errTimeout, limit, strings.TrimSuffix(": "+c.said.gist(), ": ")))
+			cancel(fmt.Errorf("%w for %v%s. Check the network and the store", errTimeout, limit, strings.TrimSuffix(": "+c.said.summary(), ": ")))
 		}
 	}
 }
@@ -292,7 +292,7 @@ func (c *run) explain(err error) error {
 	case code == exitLocked || saysLocked().MatchString(words):
 		return lockedBy(words)
 	case c.args[0] == "snapshots" && saysBadKey().MatchString(words):
-		return fmt.Errorf("%w (%s)", errBadKey, c.said.gist())
+		return fmt.Errorf("%w (%s)", errBadKey, c.said.summary())
 	case saysBadLock().MatchString(words):
 		return errors.New("restic cannot read a lock in the store. " + unlockAdvice)
 	case code == exitMissing || code == 1 && saysMissing().MatchString(words):
@@ -300,7 +300,7 @@ func (c *run) explain(err error) error {
 	case code < 0:
 		return fmt.Errorf("'restic %s' was killed (%v). 'dmesg' shows whether memory has run out", c.args[0], err)
 	case saysFaulty().MatchString(words):
-		return fmt.Errorf("%w: %s", errFaulty, c.said.gist())
+		return fmt.Errorf("%w: %s", errFaulty, c.said.summary())
 	}
-	return fmt.Errorf("'restic %s' has failed: %s", c.args[0], cmp.Or(c.said.gist(), err.Error()))
+	return fmt.Errorf("'restic %s' has failed: %s", c.args[0], cmp.Or(c.said.summary(), err.Error()))
 }

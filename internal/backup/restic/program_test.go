@@ -17,7 +17,7 @@ func TestCorruptLockHasAdvice(t *testing.T) {
 func TestErrorInJSONIsShownAsText(t *testing.T) {
 	var said lastLines
 	said.Write([]byte("a warning first\n" + `{"message_type":"exit_error","code":1,"message":"Fatal: LoadRaw(\u003ckey/577ec37113\u003e): invalid data returned"}` + "\n"))
-	if got, want := said.gist(), "a warning first; Fatal: LoadRaw(<key/577ec37113>): invalid data returned"; got != want {
+	if got, want := said.summary(), "a warning first; Fatal: LoadRaw(<key/577ec37113>): invalid data returned"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -19,13 +19,13 @@ import (
 // nothing to the store, and takes no lock.
 type Reader struct {
 	repository *Repository
-	state      *state
+	backup     *backup
 	table      *table
 
-	mount   *mount   // It is nil until the first piece is needed.
-	fetches []*fetch // The one that was asked for last is at the end.
-	running sync.WaitGroup
-	isWhole map[pieceID]bool
+	mount      *mount   // It is nil until the first piece is needed.
+	fetches    []*fetch // The one that was asked for last is at the end.
+	running    sync.WaitGroup
+	isVerified map[pieceID]bool
 }
 
 type pieceID struct {
@@ -51,18 +51,18 @@ func fetchesOf(p *pieces) (kept, ahead int) {
 
 // NewReader opens the backup that word names, as for model.Choose.
 func (r *Repository) NewReader(ctx context.Context, word string) (*Reader, error) {
-	s, t, err := r.openState(ctx, word)
+	s, t, err := r.openBackup(ctx, word)
 	if err != nil {
 		return nil, err
 	}
 	return r.readerOf(s, t), nil
 }
 
-func (r *Repository) readerOf(s *state, t *table) *Reader {
-	return &Reader{repository: r, state: s, table: t, isWhole: map[pieceID]bool{}}
+func (r *Repository) readerOf(s *backup, t *table) *Reader {
+	return &Reader{repository: r, backup: s, table: t, isVerified: map[pieceID]bool{}}
 }
 
-func (r *Repository) openState(ctx context.Context, word string) (*state, *table, error) {
+func (r *Repository) openBackup(ctx context.Context, word string) (*backup, *table, error) {
 	c, err := r.readCatalog(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -81,7 +81,7 @@ func (r *Repository) openState(ctx context.Context, word string) (*state, *table
 	return s, t, err
 }
 
-func (r *Reader) State() model.State { return r.state.State }
+func (r *Reader) Backup() model.Backup { return r.backup.Backup }
 
 func (r *Reader) Attachments() (map[string][]byte, error) { return r.table.Attachments, nil }
 
@@ -115,7 +115,7 @@ func (r *Reader) start(id pieceID) *fetch {
 		default: // It still writes to its buffer.
 		}
 	}
-	_, length := id.volume.place(id.index)
+	_, length := id.volume.byteRange(id.index)
 	if int64(cap(buffer)) < length {
 		buffer = make([]byte, id.volume.PieceSize)
 	}
@@ -133,7 +133,7 @@ func (r *Reader) start(id pieceID) *fetch {
 // piece returns the data of a piece that is not zeroes, which last until the next call. It begins to fetch the pieces in next.
 func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte, err error) {
 	if r.mount == nil {
-		if r.mount, err = r.repository.mountData(ctx, r.state); err != nil {
+		if r.mount, err = r.repository.mountData(ctx, r.backup); err != nil {
 			return nil, err
 		}
 	}
@@ -152,15 +152,15 @@ func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte,
 			return nil, err
 		}
 		// The mount says only EIO. It may also be that a pruning has moved the blobs, which a new restic knows.
-		if f.data, f.err = r.repository.readFile(ctx, r.state, r.state.data, path, nil); f.err != nil {
+		if f.data, f.err = r.repository.readFile(ctx, r.backup, r.backup.data, path, nil); f.err != nil {
 			return nil, f.err
 		}
 		r.fetches, f.digest = []*fetch{f}, sha256.Sum256(f.data)
 	}
 	if f.digest != id.volume.entries[id.index].digest {
-		return nil, fmt.Errorf("%w: %s of %s does not match its hash", model.ErrDamaged, path, r.state.Name())
+		return nil, fmt.Errorf("%w: %s of %s does not match its hash", model.ErrDamaged, path, r.backup.Name())
 	}
-	r.isWhole[id] = true
+	r.isVerified[id] = true
 	return f.data, nil
 }
 
@@ -168,7 +168,7 @@ func (r *Reader) volume(number int) (*pieces, error) {
 	if p := r.table.volume(number); p != nil {
 		return p, nil
 	}
-	return nil, fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), number)
+	return nil, fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.backup.Name(), number)
 }
 
 func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
@@ -178,7 +178,7 @@ func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
 	}
 	for _, p := range r.table.Volumes {
 		err := r.each(ctx, p, p.withData([]block.Run{{Count: block.Count(p.Size)}}), func(index int64, _ []byte) error {
-			offset, length := p.place(index)
+			offset, length := p.byteRange(index)
 			progress(done+offset+length, total)
 			return nil
 		})
@@ -232,7 +232,7 @@ func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, tak
 	}
 	indexes := p.withData(runs)
 	if take == nil {
-		indexes = slices.DeleteFunc(indexes, func(index int64) bool { return r.isWhole[pieceID{p, index}] })
+		indexes = slices.DeleteFunc(indexes, func(index int64) bool { return r.isVerified[pieceID{p, index}] })
 		return r.each(ctx, p, indexes, func(int64, []byte) error { return nil })
 	}
 	var b block.Batch
@@ -274,7 +274,7 @@ func blockOf(data []byte, number int64) []byte {
 func (r *Reader) Extent(_ context.Context, volume int, run block.Run) (block.Run, error) {
 	p, err := r.volume(volume)
 	if err != nil || run.First < 0 || run.Count <= 0 || run.End() > block.Count(p.Size) {
-		return run, errors.Join(err, fmt.Errorf("the backup %s has no such blocks of volume %d", r.state.Name(), volume))
+		return run, errors.Join(err, fmt.Errorf("the backup %s has no such blocks of volume %d", r.backup.Name(), volume))
 	}
 	perPiece := p.PieceSize / block.Size
 	index := run.First / perPiece
@@ -294,7 +294,7 @@ func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderA
 	}
 	var known *pieces
 	if base != "" {
-		_, t, err := r.repository.openState(ctx, base)
+		_, t, err := r.repository.openBackup(ctx, base)
 		if err != nil {
 			return err
 		}
@@ -304,7 +304,7 @@ func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderA
 	// read passes a piece of present to take, in parts. A piece that cannot be read is reported as different as a
 	// whole.
 	read := func(index int64, take func(at int64, part []byte)) (isRead bool) {
-		offset, length := p.place(index)
+		offset, length := p.byteRange(index)
 		progress(offset, p.Size)
 		for at := int64(0); at < length; at += mib {
 			part := buffer[:min(mib, length-at)]
@@ -335,7 +335,7 @@ func (r *Reader) Differences(ctx context.Context, volume int, present io.ReaderA
 		switch {
 		case p.isSameIn(known, index):
 		case present == nil:
-			offset, length := p.place(index)
+			offset, length := p.byteRange(index)
 			found(block.Run{First: offset / block.Size, Count: block.Count(length)})
 		case known != nil && known.PieceSize == p.PieceSize && !e.isZero():
 			differing = append(differing, index)

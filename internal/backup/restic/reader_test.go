@@ -20,7 +20,7 @@ func TestReaderReusesItsBuffers(t *testing.T) {
 	p, dir := &pieces{Size: count*mib - 512, PieceSize: mib}, t.TempDir()
 	var want [count][]byte
 	for index := range int64(count) {
-		_, length := p.place(index)
+		_, length := p.byteRange(index)
 		want[index] = bytes.Repeat([]byte{byte(1 + index)}, int(length))
 		p.entries = append(p.entries, entry{1, sha256.Sum256(want[index])})
 		path := filepath.Join(dir, p.path(index))
@@ -33,7 +33,7 @@ func TestReaderReusesItsBuffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	r := &Reader{state: &state{}, mount: &mount{root: root}, isWhole: map[pieceID]bool{}}
+	r := &Reader{backup: &backup{}, mount: &mount{root: root}, isVerified: map[pieceID]bool{}}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for dice, round := rand.New(rand.NewPCG(1, 1)), 0; round < 100; round++ {
@@ -62,7 +62,7 @@ func TestReaderHandsOnOnlyPiecesThatFit(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	r := &Reader{state: &state{}, table: &table{Volumes: []*pieces{p}}, mount: &mount{root: root}, isWhole: map[pieceID]bool{}}
+	r := &Reader{backup: &backup{}, table: &table{Volumes: []*pieces{p}}, mount: &mount{root: root}, isVerified: map[pieceID]bool{}}
 	var got []byte
 	err = r.Read(t.Context(), 0, func(b *block.Batch) error {
 		return b.Each(func(_ block.Run, data []byte, _ []block.Hash) error { got = append(got, data...); return nil })

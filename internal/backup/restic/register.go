@@ -29,9 +29,9 @@ func (r *Repository) Entries(ctx context.Context) (names []string, _ error) {
 	return slices.Compact(slices.Sorted(slices.Values(names))), nil
 }
 
-// Enter adds a name, which has no comma, unless the register has it. It makes a register that is missing, which two callers must
+// AddEntry adds a name, which has no comma, unless the register has it. It makes a register that is missing, which two callers must
 // not do at once.
-func (r *Repository) Enter(ctx context.Context, name string) error {
+func (r *Repository) AddEntry(ctx context.Context, name string) error {
 	names, err := r.Entries(ctx)
 	if errors.Is(err, errMissing) {
 		_, err = r.output(ctx, "init")
@@ -45,8 +45,8 @@ func (r *Repository) Enter(ctx context.Context, name string) error {
 	}, entryTag+name)
 }
 
-// Strike takes a name out of a register, if that has it.
-func (r *Repository) Strike(ctx context.Context, name string) error {
+// RemoveEntry takes a name out of a register, if that has it.
+func (r *Repository) RemoveEntry(ctx context.Context, name string) error {
 	c, err := r.readCatalog(ctx)
 	if errors.Is(err, errMissing) {
 		return nil
@@ -58,11 +58,11 @@ func (r *Repository) Strike(ctx context.Context, name string) error {
 
 // Empty removes all backups and frees their room, unless isNeeded is true for one of them. No sender may be at work. Only the
 // configuration and the key of the repository stay, and the snapshots of other programs.
-func (r *Repository) Empty(ctx context.Context, isNeeded func(model.State) bool) (isEmpty bool, _ error) {
+func (r *Repository) Empty(ctx context.Context, isNeeded func(model.Backup) bool) (isEmpty bool, _ error) {
 	c, err := r.readCatalog(ctx)
 	if errors.Is(err, errMissing) {
 		return true, nil
-	} else if err != nil || slices.ContainsFunc(c.listing().States, isNeeded) {
+	} else if err != nil || slices.ContainsFunc(c.listing().Backups, isNeeded) {
 		return false, err
 	}
 	if err := c.unreadableError(); err != nil {

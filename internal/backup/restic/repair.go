@@ -29,7 +29,7 @@ func (r *Repository) repair(ctx context.Context, c *catalog) error {
 		return err
 	}
 	// "restic repair snapshots" cuts the lost blobs out of a file, and keeps the tags. A check then finds nothing wrong with a table.
-	for _, s := range c.states {
+	for _, s := range c.backups {
 		if s.isLost {
 			continue
 		}
@@ -40,7 +40,7 @@ func (r *Repository) repair(ctx context.Context, c *catalog) error {
 		}
 	}
 	// The note is stored even if no corruption is recorded here, because it voids the local records of other nodes.
-	if err := r.addNote(ctx, c, note{IsMended: true}, nil); err != nil {
+	if err := r.addNote(ctx, c, note{IsRepaired: true}, nil); err != nil {
 		return err
 	}
 	if len(c.vanished) > 0 {
@@ -77,7 +77,7 @@ func (r *Repository) repairIndex(ctx context.Context, c *catalog) error {
 func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error {
 	var keys, names []string
 	isIntact := map[[sha256.Size]byte]bool{}
-	for _, s := range c.states {
+	for _, s := range c.backups {
 		if s.isLost {
 			continue
 		}
@@ -100,7 +100,7 @@ func (r *Repository) salvage(ctx context.Context, c *catalog, found error) error
 		return fmt.Errorf("%w: %s. That costs %s, which are %d of %d backups. The volume may still have the lost data: "+
 			"run 'restic repair packs' on the corrupt packs, which needs restic 0.17, make a backup with --force, and run '%s' again. "+
 			"Good copies of the files help too. Only if neither does, give the lost backups up with 'restic forget %s', and repair again",
-			model.ErrDamaged, c.damage, prose.List(names, "and"), len(names), len(c.states), RepairCommand, strings.Join(ids, " "))
+			model.ErrDamaged, c.damage, prose.List(names, "and"), len(names), len(c.backups), RepairCommand, strings.Join(ids, " "))
 	}
 	err := r.removeUnusedDamage(ctx, c)
 	if err != nil {
@@ -114,12 +114,12 @@ func (r *Repository) removeUnusedDamage(ctx context.Context, c *catalog) error {
 	if err := c.unreadableError(); err != nil {
 		return err
 	}
-	ids := c.idsOf(func(s snapshot) bool { return s.tag(dataTag) != "" && c.state(s.tag(dataTag)) == nil })
+	ids := c.idsOf(func(s snapshot) bool { return s.tag(dataTag) != "" && c.backup(s.tag(dataTag)) == nil })
 	// The corrupt file may be that of a note which commits no backup. The note of corruption that was just stored stays
 	// in force.
 	unneeded := c.unneeded()
 	for _, n := range c.notes {
-		if n.of.ID == "" || n.State != nil && c.state(n.Data) != nil {
+		if n.of.ID == "" || n.Backup != nil && c.backup(n.Data) != nil {
 			continue
 		}
 		ids = append(ids, n.of.ID)
@@ -146,7 +146,7 @@ func (r *Repository) removeUnusedDamage(ctx context.Context, c *catalog) error {
 
 // verify reads a backup, except the pieces that are known to be intact. It reads one piece of each folder in any case, because the
 // folder's tree may be this backup's own.
-func (r *Repository) verify(ctx context.Context, s *state, isIntact map[[sha256.Size]byte]bool) error {
+func (r *Repository) verify(ctx context.Context, s *backup, isIntact map[[sha256.Size]byte]bool) error {
 	t, err := r.readTable(ctx, s)
 	if err != nil {
 		return err

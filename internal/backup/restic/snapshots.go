@@ -51,7 +51,7 @@ func (r *Repository) listSnapshots(ctx context.Context) (all []snapshot, unreada
 // loadSnapshots loads the snapshots with some IDs, or with nil all. skipped is also set after an error.
 func (r *Repository) loadSnapshots(ctx context.Context, ids []string) (all []snapshot, skipped []string, _ error) {
 	var out bytes.Buffer
-	listing := &run{args: append([]string{"snapshots", "--json", "--no-lock"}, ids...), out: &out, patience: firstPatience}
+	listing := &run{args: append([]string{"snapshots", "--json", "--no-lock"}, ids...), out: &out, idleTimeout: listTimeout}
 	err := r.do(ctx, listing)
 	for _, match := range saysSkipped().FindAllStringSubmatch(listing.said.all(), -1) {
 		skipped = append(skipped, match[1])
@@ -111,7 +111,7 @@ func (r *Repository) forgetAll(ctx context.Context, ids []string) error {
 	}
 	left, err := r.snapshotIDs(ctx)
 	if err == nil && slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(left, id) }) {
-		return fmt.Errorf("the store has not removed the snapshots that restic was to forget%s", strings.TrimSuffix(": "+forgetting.said.gist(), ": "))
+		return fmt.Errorf("the store has not removed the snapshots that restic was to forget%s", strings.TrimSuffix(": "+forgetting.said.summary(), ": "))
 	}
 	return err
 }

@@ -56,7 +56,7 @@ type pieces struct {
 func (p *pieces) count() int64 { return (p.Size + p.PieceSize - 1) / p.PieceSize }
 
 // byteRange returns the part of the volume that a piece covers.
-func (p *pieces) place(index int64) (offset, length int64) {
+func (p *pieces) byteRange(index int64) (offset, length int64) {
 	return index * p.PieceSize, min(p.PieceSize, p.Size-index*p.PieceSize)
 }
 
@@ -77,8 +77,8 @@ func (p *pieces) isSameIn(other *pieces, index int64) bool {
 	if other == nil || other.PieceSize != p.PieceSize || index >= other.count() {
 		return false
 	}
-	_, ours := p.place(index)
-	_, theirs := other.place(index)
+	_, ours := p.byteRange(index)
+	_, theirs := other.byteRange(index)
 	return ours == theirs && p.entries[index].digest == other.entries[index].digest
 }
 
@@ -115,7 +115,7 @@ func (t *table) write(w io.Writer) error {
 }
 
 // readTable returns the table of a backup.
-func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
+func (r *Repository) readTable(ctx context.Context, s *backup) (*table, error) {
 	length := int64(2 * model.MaxAttachments) // It is an estimate, which keeps the buffer from doubling.
 	for _, v := range s.Volumes {
 		length += (v.Size/pieceSizeFor(v.Size) + 1) * entrySize
@@ -157,7 +157,7 @@ func (r *Repository) readTable(ctx context.Context, s *state) (*table, error) {
 
 // readFile returns a file in one of the snapshots of a backup. restic does not tell a lost blob from a store that is away. So a
 // failure counts as damage if it happens again after the store has answered, and has listed the backup. It uses buffer, if the file fits.
-func (r *Repository) readFile(ctx context.Context, s *state, in snapshot, path string, buffer []byte) ([]byte, error) {
+func (r *Repository) readFile(ctx context.Context, s *backup, in snapshot, path string, buffer []byte) ([]byte, error) {
 	for isAgain := false; ; isAgain = true {
 		file := bytes.NewBuffer(buffer[:0])
 		failure := r.do(ctx, &run{args: []string{"dump", "--no-lock", "--quiet", in.ID, "/" + path}, out: file})
@@ -170,7 +170,7 @@ func (r *Repository) readFile(ctx context.Context, s *state, in snapshot, path s
 		switch {
 		case err != nil:
 			return nil, err
-		case c.state(s.key) == nil:
+		case c.backup(s.key) == nil:
 			return nil, fmt.Errorf("the backup %s has been removed while it was read. Pin a backup with 'urbdadm backup --pin' first", s.Name())
 		case isAgain:
 			return nil, fmt.Errorf("%w: %s of %s cannot be read: %w", model.ErrDamaged, path, s.Name(), failure)

@@ -89,7 +89,7 @@ func (n node) attributes() fuse.Attr {
 	var version int64
 	switch n.kind {
 	case pieceFile:
-		_, length := n.volume.place(n.index)
+		_, length := n.volume.byteRange(n.index)
 		a.Mode, a.Size, version = unix.S_IFREG|0o600, uint64(length), n.volume.entries[n.index].version
 	case sizeFile:
 		a.Mode, a.Size, version = unix.S_IFREG|0o600, uint64(len(n.sizeText())), n.volume.Size
@@ -132,7 +132,7 @@ func (t *tree) positionOf(parent node, name string) int64 {
 }
 
 // cacheTimeout is how long the kernel may cache entries and attributes, which never change.
-const forEver = 365 * 24 * time.Hour
+const cacheTimeout = 365 * 24 * time.Hour
 
 func (t *tree) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	parent := t.node(in.NodeId)
@@ -145,14 +145,14 @@ func (t *tree) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fu
 		return fuse.ENOENT
 	}
 	out.NodeId, out.Attr = n.number(), n.attributes()
-	out.SetEntryTimeout(forEver)
-	out.SetAttrTimeout(forEver)
+	out.SetEntryTimeout(cacheTimeout)
+	out.SetAttrTimeout(cacheTimeout)
 	return fuse.OK
 }
 
 func (t *tree) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	out.Attr = t.node(in.NodeId).attributes()
-	out.SetTimeout(forEver)
+	out.SetTimeout(cacheTimeout)
 	return fuse.OK
 }
 

@@ -9,13 +9,13 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/model"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // sampleAtHome returns a copy of the sample repository, which is the home of a resource.
 func sampleAtHome(t *testing.T) *Repository {
 	r := repositoryAt(t, t.TempDir())
-	r.Memory = Memory{VarLib: t.TempDir(), Place: "restic:" + r.Location, Resource: "r0", IsHome: true, HasNodeKeys: true}
+	r.Memory = Memory{VarLib: t.TempDir(), Destination: "restic:" + r.Location, Resource: "r0", IsDefault: true, HasNodeKeys: true}
 	if err := errors.Join(os.CopyFS(r.Location, os.DirFS("e2e/testdata/0.6")), os.Mkdir(r.Location+"/locks", 0o700)); err != nil {
 		t.Fatal(err)
 	}
@@ -24,8 +24,8 @@ func sampleAtHome(t *testing.T) *Repository {
 
 func findingsOf(r *Repository) farcopy.Findings {
 	var file farcopy.InventoryFile[farcopy.Findings]
-	_ = farcopy.InventoryKind.ReadPart(kept.Inventory.Path(r.Memory.VarLib, "r0"), &file) // A missing file has no findings.
-	return file.Places[r.Memory.Place]
+	_ = farcopy.InventoryKind.ReadPart(statefile.Inventory.Path(r.Memory.VarLib, "r0"), &file) // A missing file has no findings.
+	return file.Destinations[r.Memory.Destination]
 }
 
 func TestRepositoryThatCannotBeOpenedIsAFinding(t *testing.T) {
@@ -67,23 +67,23 @@ func TestIdleRepositoryIsReadBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Tended, c.newest().Time = time.Time{}, time.Time{}
+	c.Maintained, c.newest().Time = time.Time{}, time.Time{}
 	if err := r.readBackIfIdle(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
 	part, snapshots := c.Part, len(c.snapshots)
-	if c, err = r.readCatalog(t.Context()); err != nil || c.Part != part || part == 0 || len(c.states) != 2 || len(c.snapshots) > snapshots {
+	if c, err = r.readCatalog(t.Context()); err != nil || c.Part != part || part == 0 || len(c.backups) != 2 || len(c.snapshots) > snapshots {
 		t.Fatalf("after a read-back the repository has %+v, %v", c, err)
 	}
 	const pack = "/data/bf/bf0b2e165148db47a00c48f8341b12e13b54e62b7c6ece3ec4e960179cfbb6ec"
 	if err := os.Remove(r.Location + pack); err != nil {
 		t.Fatal(err)
 	}
-	now, longAgo := time.Now(), time.Now().Add(-2*tendPeriod)
+	now, longAgo := time.Now(), time.Now().Add(-2*maintenancePeriod)
 	for _, times := range [][2]time.Time{{now, longAgo}, {longAgo, now}, {longAgo, longAgo}} {
-		c.Tended, c.newest().Time = times[0], times[1]
+		c.Maintained, c.newest().Time = times[0], times[1]
 		isDue := times[0] == times[1]
-		if err := r.readBackIfIdle(t.Context(), c); errors.Is(err, model.ErrDamaged) != isDue || (findingsOf(r).Doubt != "") != isDue {
+		if err := r.readBackIfIdle(t.Context(), c); errors.Is(err, model.ErrDamaged) != isDue || (findingsOf(r).Corruption != "") != isDue {
 			t.Errorf("read back at %v, with a state of %v: %v, %+v", times[0], times[1], err, findingsOf(r))
 		}
 	}

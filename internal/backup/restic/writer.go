@@ -21,7 +21,7 @@ import (
 
 // ErrDisputed means that the disks differ in a piece, and that this node's copy is not the one which the repository
 // has.
-var ErrDoubted = errors.New("a scrub has found that the disks differ")
+var ErrDisputed = errors.New("a scrub has found that the disks differ")
 
 // A Writer adds one backup. Its methods are those of folder.Writer, except that Store takes a whole view. It does not
 // exclude other Writers, so Commit checks again that the backup may follow the newest one.
@@ -36,8 +36,8 @@ type Writer struct {
 	data   snapshot // It has the data of table.
 	key    string   // It is empty until a pass is stored.
 
-	since moment   // All that the Writer has stored before this checkpoint is known to be there.
-	keys  []string // Those of all passes that have begun.
+	since checkpoint // All that the Writer has stored before this checkpoint is known to be there.
+	keys  []string   // Those of all passes that have begun.
 }
 
 // OpenWriter opens the repository for a new backup. known is the ID that it had at the last backup. If that is empty, a
@@ -46,7 +46,7 @@ func (r *Repository) OpenWriter(ctx context.Context, known string) (*Writer, err
 	c, err := r.readCatalog(ctx)
 	switch {
 	case err == nil && c.ID == "" && !c.isNew(): // The settings are lost, and not the repository.
-		r.say("The repository has lost its settings. Its retention policy is now %v, until you give another one.", c.Keep)
+		r.say("The repository has lost its settings. Its retention policy is now %v, until you give another one.", c.Retention)
 		c, err = r.create(ctx, c, known)
 	case err == nil && c.ID != "", err != nil && !errors.Is(err, errMissing):
 	case known != "" && (c == nil || len(c.snapshots)+len(c.unreadable) == 0):
@@ -73,16 +73,16 @@ func (r *Repository) create(ctx context.Context, c *catalog, id string) (*catalo
 		if _, err := r.output(ctx, "init"); err != nil {
 			return nil, err
 		}
-		c = &catalog{settings: settings{Keep: model.DefaultKeep}}
+		c = &catalog{settings: settings{Retention: model.DefaultRetention}}
 	}
-	return c, r.addNote(ctx, c, note{Settings: &settings{ID: cmp.Or(id, rand.Text()), Keep: c.Keep, Tended: time.Now().UTC()}}, nil)
+	return c, r.addNote(ctx, c, note{Settings: &settings{ID: cmp.Or(id, rand.Text()), Retention: c.Retention, Maintained: time.Now().UTC()}}, nil)
 }
 
 // Status describes the repository as it was found.
 func (w *Writer) Status() model.Status {
 	s := model.Status{ID: w.catalog.ID}
 	if newest := w.catalog.newest(); newest != nil {
-		if s.Newest = new(newest.State); newest.isLost {
+		if s.Newest = new(newest.Backup); newest.isLost {
 			s.Newest.Mark = ""
 		}
 	}
@@ -106,10 +106,10 @@ func (w *Writer) Begin(ctx context.Context, q model.Request, _ model.Progress) (
 	if err := w.admit(q); err != nil || q.IsSecondPass {
 		return err
 	}
-	if err := w.repository.setRule(ctx, c, q.Keep); err != nil {
+	if err := w.repository.setRetention(ctx, c, q.Retention); err != nil {
 		return err
 	}
-	w.since = momentOf(c)
+	w.since = checkpointOf(c)
 	if newest := c.newest(); newest != nil && !q.Force && !newest.isLost {
 		w.before, err = w.repository.readTable(ctx, newest)
 		w.table, w.data = w.before, newest.data
@@ -127,7 +127,7 @@ func (w *Writer) admit(q model.Request) error {
 		}
 	}
 	if newest := w.catalog.newest(); newest != nil {
-		return q.Admit(newest.Resource, w.catalog.listing().States)
+		return q.Admit(newest.Resource, w.catalog.listing().Backups)
 	}
 	return q.Admit("", nil)
 }
@@ -183,7 +183,7 @@ func (w *Writer) store(ctx context.Context, from view.Source, progress model.Pro
 	}
 	w.keys = append(w.keys, key)
 	progress(0, p.total)
-	storing := &run{args: slices.Concat(backupArgs(dataTag+key), parent, []string{"--ignore-inode", "."}), lockPatience: backupPatience}
+	storing := &run{args: slices.Concat(backupArgs(dataTag+key), parent, []string{"--ignore-inode", "."}), lockTimeout: backupLockTimeout}
 	err := (&tree{table: next, load: p.load}).serve(func(root *os.File) error {
 		storing.dir = root
 		return w.repository.do(ctx, storing)
@@ -239,7 +239,7 @@ func (p *pass) plan(ctx context.Context, v view.Volume, parent *pieces, alive fu
 	var isHole bool
 	for changed := range changes {
 		for index = max(index, changed.Offset/next.PieceSize); index*next.PieceSize < changed.End(); index++ {
-			offset, length := next.place(index)
+			offset, length := next.byteRange(index)
 			if offset >= knownUntil {
 				const longest = 1 << 30 // It keeps a look for holes short.
 				extent, isZero, err := v.Extent(offset, longest)
@@ -250,7 +250,7 @@ func (p *pass) plan(ctx context.Context, v view.Volume, parent *pieces, alive fu
 					alive()
 				}
 			}
-			if next.entries[index] = (entry{}); !isHole || knownUntil < offset+length || p.doubtIn(next, index) != nil {
+			if next.entries[index] = (entry{}); !isHole || knownUntil < offset+length || p.disputeIn(next, index) != nil {
 				next.entries[index].version = p.version
 				p.total, p.unread = p.total+length, p.unread+1
 			}
@@ -259,10 +259,10 @@ func (p *pass) plan(ctx context.Context, v view.Volume, parent *pieces, alive fu
 	return next, nil
 }
 
-// doubtIn returns a range of a piece in which the disks differ, or nil.
-func (p *pass) doubtIn(volume *pieces, index int64) *view.Range {
-	offset, length := volume.place(index)
-	for _, d := range p.from.Info().Doubted[volume.Number] {
+// disputeIn returns a range of a piece in which the disks differ, or nil.
+func (p *pass) disputeIn(volume *pieces, index int64) *view.Range {
+	offset, length := volume.byteRange(index)
+	for _, d := range p.from.Info().Disputed[volume.Number] {
 		if d.Offset < offset+length && offset < d.End() {
 			return &d
 		}
@@ -289,7 +289,7 @@ func (p *pass) load(volume *pieces, index int64, buffer []byte) (data []byte, er
 			p.fail(err)
 		}
 	}()
-	offset, length := volume.place(index)
+	offset, length := volume.byteRange(index)
 	data = buffer[:length]
 	for at := int64(0); at < length; at += mib {
 		part := view.Range{Offset: offset + at, Length: min(mib, length-at)}
@@ -301,7 +301,7 @@ func (p *pass) load(volume *pieces, index int64, buffer []byte) (data []byte, er
 		data = nil
 	}
 	digest := sha256.Sum256(data)
-	if err := p.checkUndoubted(volume, index, digest); err != nil {
+	if err := p.checkUndisputed(volume, index, digest); err != nil {
 		return nil, err
 	}
 	// restic also reads a piece whose blobs its index has lost. The table then has to be right for what it stores.
@@ -321,47 +321,47 @@ func (p *pass) load(volume *pieces, index int64, buffer []byte) (data []byte, er
 	return data, nil
 }
 
-// checkUndoubted refuses to replace a stored piece by one of two copies that differ, as a folder does for a block.
-func (p *pass) checkUndoubted(volume *pieces, index int64, digest [sha256.Size]byte) error {
-	doubted, stored := p.doubtIn(volume, index), p.before.volume(volume.Number)
-	if doubted == nil || stored == nil || stored.PieceSize != volume.PieceSize || index >= stored.count() {
+// checkUndisputed refuses to replace a stored piece by one of two copies that differ, as a folder does for a block.
+func (p *pass) checkUndisputed(volume *pieces, index int64, digest [sha256.Size]byte) error {
+	disputed, stored := p.disputeIn(volume, index), p.before.volume(volume.Number)
+	if disputed == nil || stored == nil || stored.PieceSize != volume.PieceSize || index >= stored.count() {
 		return nil
 	}
 	if e := stored.entries[index]; e.digest == digest || e.isZero() && digest == digestOfZeroes {
 		return nil
 	}
 	return fmt.Errorf("%w at offset %d of volume %d, and this one also differs from the repository there. "+
-		"Use another node, or choose a copy with 'urbdadm scrub --keep NODE'", ErrDoubted, doubted.Offset, volume.Number)
+		"Use another node, or choose a copy with 'urbdadm scrub --keep NODE'", ErrDisputed, disputed.Offset, volume.Number)
 }
 
 // Commit makes the data of the last pass a backup.
-func (w *Writer) Commit(ctx context.Context) (model.State, error) {
+func (w *Writer) Commit(ctx context.Context) (model.Backup, error) {
 	if err := w.checkUnpruned(ctx); err != nil {
-		return model.State{}, err
+		return model.Backup{}, err
 	}
 	q := w.request
 	q.AnyDate = true // A sender that began later may have been quicker.
 	if err := w.admit(q); err != nil {
-		return model.State{}, err
+		return model.Backup{}, err
 	}
-	s := model.State{Number: w.number, Source: q.Source, Attached: len(q.Attachments), Whole: time.Now().UTC()}
+	s := model.Backup{Number: w.number, Source: q.Source, Attached: len(q.Attachments), VerifiedAt: time.Now().UTC()}
 	if q.Snapshot != "" {
-		s.Holds = []string{model.SnapshotHolder(q.Snapshot)}
+		s.Pins = []string{model.SnapshotHolder(q.Snapshot)}
 	}
 	for _, p := range w.table.Volumes {
 		before := w.before.volume(p.Number)
 		for i := range p.count() {
-			if _, length := p.place(i); !p.isSameIn(before, i) && !p.entries[i].isZero() {
+			if _, length := p.byteRange(i); !p.isSameIn(before, i) && !p.entries[i].isZero() {
 				s.Changed += length
 			}
 		}
 	}
-	label := stateTag + strings.TrimSuffix(s.Name()+":"+w.key+":"+q.Snapshot, ":")
+	label := backupTag + strings.TrimSuffix(s.Name()+":"+w.key+":"+q.Snapshot, ":")
 	spare, err := w.catalog.copyOfSettings()
 	if err != nil {
 		return s, err
 	}
-	if err := w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, State: &s}, w.table.write, spare, label); err != nil {
+	if err := w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, Backup: &s}, w.table.write, spare, label); err != nil {
 		return s, err
 	}
 	// Until the note, another sender may have taken the data for the remains of a backup that has failed long ago.
@@ -373,7 +373,7 @@ func (w *Writer) Commit(ctx context.Context) (model.State, error) {
 	if err := w.checkUnpruned(ctx); err != nil { // The restic that stores the note may have been paused too.
 		return s, err
 	}
-	if w.catalog.state(w.key) == nil {
+	if w.catalog.backup(w.key) == nil {
 		return s, errors.New("the new backup was forgotten while it was stored. Check the clocks of the nodes, and repeat the command")
 	}
 	return s, nil
@@ -387,7 +387,7 @@ func (w *Writer) Prune(ctx context.Context, _ model.Progress) (p model.Pruned, _
 	err := r.protectNotes(ctx, c)
 	switch {
 	case !w.request.IsUrgent:
-		err = errors.Join(r.tend(ctx, c, false), err)
+		err = errors.Join(r.maintain(ctx, c, false), err)
 	case c.isReadBackDue() && c.damage == "":
 		err = errors.Join(r.readBack(ctx, c), err)
 	}
@@ -404,7 +404,7 @@ func (w *Writer) Prune(ctx context.Context, _ model.Progress) (p model.Pruned, _
 	if p.MayShareCorruption {
 		warnings = append(warnings, fmt.Sprintf("The new backup may share the corrupt data, so do not rely on it until '%s' has succeeded", RepairCommand))
 	}
-	p.Kept, p.Warning = len(c.states), strings.Join(warnings, ". ")
+	p.Kept, p.Warning = len(c.backups), strings.Join(warnings, ". ")
 	return p, nil
 }
 

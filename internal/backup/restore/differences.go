@@ -17,7 +17,7 @@ import (
 
 // A readableTarget can be read until the first write.
 type readableTarget interface {
-	Target
+	VolumeTarget
 	io.ReaderAt
 }
 
@@ -120,7 +120,7 @@ func (d *differences) requests() iter.Seq[[]block.Run] {
 }
 
 // write returns how many bytes it has written or zeroed.
-func (d *differences) write(ctx context.Context, to Target, progress model.Progress) (written int64, _ error) {
+func (d *differences) write(ctx context.Context, to VolumeTarget, progress model.Progress) (written int64, _ error) {
 	w := &writer{ctx: ctx, volume: d.volume, to: to, progress: progress}
 	for runs := range d.requests() {
 		err := w.write(runs, func(take func(*block.Batch) error) error { return d.from.ReadRuns(ctx, d.volume.Number, runs, take) })

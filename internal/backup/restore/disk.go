@@ -26,7 +26,7 @@ type disk struct {
 }
 
 // openDisk opens a block device, which nobody can mount until Close.
-func openDisk(path string, size int64) (Target, error) {
+func openDisk(path string, size int64) (VolumeTarget, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|unix.O_EXCL, 0)
 	if errors.Is(err, unix.EBUSY) {
 		return nil, fmt.Errorf("%s is in use. Stop what has it open, or unmount it", path)

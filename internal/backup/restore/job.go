@@ -19,24 +19,24 @@ import (
 )
 
 // A Target is a resource, a disk or a file, together with the record of an unfinished restore to it.
-type Destination interface {
+type Target interface {
 	// Last returns that record.
 	Last() control.Restore
 	// Remember replaces the record, and returns when that is durable.
 	Remember(context.Context, control.Restore) error
 	// Open returns a VolumeTarget for each volume, and changes nothing.
-	Open(context.Context, []model.Volume) ([]Target, error)
+	Open(context.Context, []model.Volume) ([]VolumeTarget, error)
 	// IsInPlace reports whether the first write destroys the target's old content.
 	IsInPlace() bool
 }
 
 // A Job is one run of a restore. Its steps are Choose, Open and Write, and Close follows in any case.
 type Job struct {
-	Place  backup.Place
-	Word   string // It selects the backup. If empty, the job takes that of an unfinished restore, or else the newest.
-	Volume *int   // If it is not nil, only this volume is restored.
+	Destination backup.Destination
+	Selector    string // It selects the backup. If empty, the job takes that of an unfinished restore, or else the newest.
+	Volume      *int   // If it is not nil, only this volume is restored.
 
-	To     Destination
+	To     Target
 	Name   string // The target's name, for messages.
 	Node   string // The name of this machine.
 	Holder string // The backup is pinned under this name until the end. If empty, nothing is written to the destination.
@@ -51,16 +51,16 @@ type Job struct {
 	Stderr   io.Writer
 
 	// Choose sets these.
-	State   model.State
+	Backup  model.Backup
 	Volumes []model.Volume
 
 	// The bytes that Write has stored. Holes counts those that it has zeroed without a comparison, and Written the
 	// others.
 	Written, Holes int64
 
-	isHeld      bool // PinEarly has pinned the backup, and Write has not taken that pin over.
+	isPinned    bool // PinEarly has pinned the backup, and Write has not taken that pin over.
 	from        backup.Reader
-	targets     []Target
+	targets     []VolumeTarget
 	differences []*differences // There is one for each target, unless every block is written.
 }
 
@@ -71,30 +71,30 @@ func (j *Job) Choose(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	last, word := j.To.Last(), j.Word
-	goesOn := word == "" && last.State != "" && last.IsUnfinished()
+	last, word := j.To.Last(), j.Selector
+	goesOn := word == "" && last.Backup != "" && last.IsUnfinished()
 	if goesOn {
-		word = last.State
+		word = last.Backup
 	}
-	if j.from, err = j.Place.Open(ctx, word, j.Stderr); err != nil {
+	if j.from, err = j.Destination.Open(ctx, word, j.Stderr); err != nil {
 		if j.from = nil; goesOn {
-			return fmt.Errorf("%w.\nAn unfinished restore to %s has begun with that backup, from %s. Name that folder, or choose another backup with --state", err, j.Name, last.Folder)
+			return fmt.Errorf("%w.\nAn unfinished restore to %s has begun with that backup, from %s. Name that folder, or choose another backup with --state", err, j.Name, last.Destination)
 		}
 		return err
 	}
-	j.State = j.from.State()
-	if j.Volumes = j.State.Volumes; j.Volume != nil {
-		if j.State.Volume(*j.Volume) == nil {
-			return fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", j.State.Name(), *j.Volume)
+	j.Backup = j.from.Backup()
+	if j.Volumes = j.Backup.Volumes; j.Volume != nil {
+		if j.Backup.Volume(*j.Volume) == nil {
+			return fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", j.Backup.Name(), *j.Volume)
 		}
-		j.Volumes = []model.Volume{*j.State.Volume(*j.Volume)}
+		j.Volumes = []model.Volume{*j.Backup.Volume(*j.Volume)}
 	}
-	if left := j.leftOf(last); len(left) > 0 && last.State != j.State.Name() {
+	if left := j.leftOf(last); len(left) > 0 && last.Backup != j.Backup.Name() {
 		return fmt.Errorf("volume %d of %s has only a part of the backup %s, and this command would not write it. Finish that restore first, or run 'urbdadm restore --give-up %[2]s'",
-			left[0], j.Name, last.State)
+			left[0], j.Name, last.Backup)
 	}
 	if goesOn {
-		fmt.Fprintf(j.Stderr, "The restore of the backup %s to %s has not ended, so this one takes the same backup.\n", last.State, j.Name)
+		fmt.Fprintf(j.Stderr, "The restore of the backup %s to %s has not ended, so this one takes the same backup.\n", last.Backup, j.Name)
 	}
 	return nil
 }
@@ -111,8 +111,8 @@ func (j *Job) leftOf(last control.Restore) []int {
 
 // What describes what the job restores, for messages.
 func (j *Job) What() string {
-	text := fmt.Sprintf("the backup %s of %s", j.State.Name(), j.State.Resource)
-	if len(j.Volumes) < len(j.State.Volumes) {
+	text := fmt.Sprintf("the backup %s of %s", j.Backup.Name(), j.Backup.Resource)
+	if len(j.Volumes) < len(j.Backup.Volumes) {
 		return fmt.Sprintf("volume %d of %s", j.Volumes[0].Number, text)
 	}
 	return text
@@ -121,14 +121,14 @@ func (j *Job) What() string {
 // PinEarly pins the backup before Write does, for a caller that takes long to get there. A folder needs no such pin,
 // because it prunes no backup that is open, and neither does a snapshot. Close removes the pin, unless Write has been
 // called.
-func (j *Job) Keep(ctx context.Context) error {
+func (j *Job) PinEarly(ctx context.Context) error {
 	last := j.To.Last()
-	isHeldByLast := last.IsUnfinished() && last.State == j.State.Name()
-	if j.Place.Restic == "" || len(j.State.Snapshots()) > 0 || isHeldByLast {
+	isPinnedByLast := last.IsUnfinished() && last.Backup == j.Backup.Name()
+	if j.Destination.Restic == "" || len(j.Backup.Snapshots()) > 0 || isPinnedByLast {
 		return nil
 	}
-	_, err := j.Place.Hold(ctx, j.State.Name(), j.Holder, j.Stderr)
-	j.isHeld = err == nil
+	_, err := j.Destination.Pin(ctx, j.Backup.Name(), j.Holder, j.Stderr)
+	j.isPinned = err == nil
 	return err
 }
 
@@ -144,17 +144,17 @@ func (j *Job) Close() {
 	if j.from != nil {
 		j.from.Close()
 	}
-	if j.isHeld {
-		ctx, cancel := tidying(context.Background())
+	if j.isPinned {
+		ctx, cancel := cleanupContext(context.Background())
 		defer cancel()
-		if err := j.Place.Release(ctx, j.State.Name(), j.Holder, j.Stderr); err != nil {
-			j.warnOfHold(j.beginning(control.Restore{}), err)
+		if err := j.Destination.Unpin(ctx, j.Backup.Name(), j.Holder, j.Stderr); err != nil {
+			j.warnOfPin(j.beginning(control.Restore{}), err)
 		}
 	}
-	j.targets, j.from, j.isHeld = nil, nil, false
+	j.targets, j.from, j.isPinned = nil, nil, false
 }
 
-func closeAll(targets []Target) {
+func closeAll(targets []VolumeTarget) {
 	for _, t := range targets {
 		t.Close()
 	}
@@ -162,7 +162,7 @@ func closeAll(targets []Target) {
 
 // beginning returns the record of this job, which follows the record before.
 func (j *Job) beginning(before control.Restore) control.Restore {
-	r := control.Restore{Volumes: j.leftOf(before), Node: j.Node, Folder: absolute(j.Place), State: j.State.Name(), IsPart: j.Volume != nil, LeavesFolder: j.Holder == ""}
+	r := control.Restore{Volumes: j.leftOf(before), Node: j.Node, Destination: absolute(j.Destination), Backup: j.Backup.Name(), IsPart: j.Volume != nil, IsDestinationReadOnly: j.Holder == ""}
 	for _, v := range j.Volumes {
 		r.Volumes = append(r.Volumes, v.Number)
 	}
@@ -181,11 +181,11 @@ func (j *Job) Write(ctx context.Context) error {
 		return fmt.Errorf("%w. Nothing was changed", err)
 	}
 	before := j.To.Last()
-	if before.IsUnfinished() && before.State == j.State.Name() && before.LeavesFolder { // This job finishes an "init --from".
+	if before.IsUnfinished() && before.Backup == j.Backup.Name() && before.IsDestinationReadOnly { // This job finishes an "init --from".
 		j.Holder = ""
 	}
 	begun := j.beginning(before)
-	begun.Holder = j.hold(ctx, before)
+	begun.PinName = j.pin(ctx, before)
 	left := begun
 	left.Volumes = j.leftOf(before)
 	if err := j.begin(ctx, begun); err != nil {
@@ -205,13 +205,13 @@ func (j *Job) Write(ctx context.Context) error {
 	}
 	closeAll(j.targets) // A service may mount the volumes as soon as the restore has ended.
 	j.targets = nil
-	ctx, cancel := tidying(ctx)
+	ctx, cancel := cleanupContext(ctx)
 	defer cancel()
 	if err := j.To.Remember(ctx, left); err != nil {
 		return fmt.Errorf("the backup is written, but the restore still counts as unfinished: %w", err)
 	}
 	if !left.IsUnfinished() {
-		j.release(ctx, begun, before)
+		j.unpin(ctx, begun, before)
 	}
 	return nil
 }
@@ -261,7 +261,7 @@ func (j *Job) compare(ctx context.Context, base string) error {
 	for i, v := range j.Volumes {
 		d, err := findDifferences(ctx, j.from, v, j.targets[i].(readableTarget), base, j.progressOf)
 		if err != nil {
-			return fmt.Errorf("%s: %w", j.Place, err)
+			return fmt.Errorf("%s: %w", j.Destination, err)
 		}
 		j.differences = append(j.differences, d)
 	}
@@ -277,7 +277,7 @@ func (j *Job) checkUndo(ctx context.Context) error {
 	// The backup before, this check and the restore each have their buffers, which would otherwise add up.
 	debug.FreeOSMemory()
 	defer debug.FreeOSMemory()
-	undo, err := j.Place.Open(ctx, j.Undo, j.Stderr)
+	undo, err := j.Destination.Open(ctx, j.Undo, j.Stderr)
 	if err != nil {
 		return err
 	}
@@ -285,7 +285,7 @@ func (j *Job) checkUndo(ctx context.Context) error {
 	progress := j.progressOf("checking " + j.Undo)
 	for _, v := range j.Volumes {
 		d := &differences{from: undo, volume: v}
-		if err = undo.Differences(ctx, v.Number, nil, j.Word, d.add, progress); err == nil {
+		if err = undo.Differences(ctx, v.Number, nil, j.Selector, d.add, progress); err == nil {
 			err = d.check(ctx, progress)
 		}
 		if err != nil {
@@ -293,10 +293,10 @@ func (j *Job) checkUndo(ctx context.Context) error {
 		}
 	}
 	if errors.Is(err, backup.ErrDamaged) {
-		_ = j.Place.Suspect(ctx, j.Undo, j.Stderr) // The user hears of the damage in any case.
+		_ = j.Destination.MarkSuspect(ctx, j.Undo, j.Stderr) // The user hears of the damage in any case.
 	}
 	if err != nil {
-		return fmt.Errorf("%s would not bring the present data back: %s: %w", j.Undo, j.Place, err)
+		return fmt.Errorf("%s would not bring the present data back: %s: %w", j.Undo, j.Destination, err)
 	}
 	return nil
 }
@@ -307,17 +307,17 @@ func (j *Job) mayLeaveOut(ctx context.Context) bool {
 	if !isResource || j.IsFull {
 		return false
 	}
-	if j.Undo != "" || r.isKinOf(&j.State) {
+	if j.Undo != "" || r.sharesHistoryWith(&j.Backup) {
 		return true
 	}
-	l, _ := j.Place.List(ctx, j.Stderr) // A disk remembers only a few generations, and the destination has followed them all.
-	return len(l.States) > 0 && r.isKinOf(&l.States[len(l.States)-1])
+	l, _ := j.Destination.List(ctx, j.Stderr) // A disk remembers only a few generations, and the destination has followed them all.
+	return len(l.Backups) > 0 && r.sharesHistoryWith(&l.Backups[len(l.Backups)-1])
 }
 
 func (j *Job) check(ctx context.Context) error {
 	if j.To.IsInPlace() && !j.IsChecked {
 		if err := j.from.Check(ctx, j.progressOf("checking")); err != nil {
-			return fmt.Errorf("%s: %w", j.Place, err)
+			return fmt.Errorf("%s: %w", j.Destination, err)
 		}
 	}
 	return nil
@@ -327,41 +327,41 @@ func (j *Job) check(ctx context.Context) error {
 func (j *Job) withdraw(ctx context.Context, before, begun control.Restore, why error) error {
 	j.suspect(ctx, why)
 	isInterrupted := ctx.Err() != nil
-	ctx, cancel := tidying(ctx)
+	ctx, cancel := cleanupContext(ctx)
 	defer cancel()
-	if now := j.To.Last(); now.State != before.State || !slices.Equal(now.Volumes, before.Volumes) {
+	if now := j.To.Last(); now.Backup != before.Backup || !slices.Equal(now.Volumes, before.Volumes) {
 		if err := j.To.Remember(ctx, before); err != nil {
 			return errors.Join(why, err)
 		}
 	}
-	switch isStillNeeded := before.IsUnfinished() && before.State == begun.State; {
-	case isStillNeeded || begun.Holder == "":
+	switch isStillNeeded := before.IsUnfinished() && before.Backup == begun.Backup; {
+	case isStillNeeded || begun.PinName == "":
 	case isInterrupted:
-		j.warn("The backup %s stays pinned, so that you can repeat the command with --state %d. 'urbdadm backup --unpin %[2]d %s' ends that.", begun.State, j.State.Number, j.Place)
+		j.warn("The backup %s stays pinned, so that you can repeat the command with --state %d. 'urbdadm backup --unpin %[2]d %s' ends that.", begun.Backup, j.Backup.Number, j.Destination)
 	default:
-		if err := j.Place.Release(ctx, begun.State, begun.Holder, j.Stderr); err != nil {
-			j.warnOfHold(begun, err)
+		if err := j.Destination.Unpin(ctx, begun.Backup, begun.PinName, j.Stderr); err != nil {
+			j.warnOfPin(begun, err)
 		}
 	}
 	return fmt.Errorf("%w. Nothing was changed", why)
 }
 
 // cleanupContext returns a context for the cleanup, which also runs after an interrupt.
-func tidying(ctx context.Context) (context.Context, context.CancelFunc) {
+func cleanupContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
 }
 
 // pin pins the backup and returns the holder, or "" if that fails. A read-only destination must not stop a restore.
-func (j *Job) hold(ctx context.Context, before control.Restore) string {
-	if j.Holder == "" || j.isHeld {
-		j.isHeld = false
+func (j *Job) pin(ctx context.Context, before control.Restore) string {
+	if j.Holder == "" || j.isPinned {
+		j.isPinned = false
 		return j.Holder
 	}
 	holder := j.Holder
-	if before.IsUnfinished() && before.State == j.State.Name() {
-		holder = cmp.Or(before.Holder, holder)
+	if before.IsUnfinished() && before.Backup == j.Backup.Name() {
+		holder = cmp.Or(before.PinName, holder)
 	}
-	if _, err := j.Place.Hold(ctx, j.State.Name(), holder, j.Stderr); err != nil && ctx.Err() == nil {
+	if _, err := j.Destination.Pin(ctx, j.Backup.Name(), holder, j.Stderr); err != nil && ctx.Err() == nil {
 		j.warn("The backup is protected from pruning only while this command runs, because it could not be pinned: %v.", err)
 		return ""
 	}
@@ -370,42 +370,42 @@ func (j *Job) hold(ctx context.Context, before control.Restore) string {
 
 // unpin removes the pin of this restore, that of the restore which it has replaced, and those that interrupted checks
 // have left.
-func (j *Job) release(ctx context.Context, ended, replaced control.Restore) {
+func (j *Job) unpin(ctx context.Context, ended, replaced control.Restore) {
 	if j.Holder == "" {
 		return
 	}
-	listing, err := j.Place.List(ctx, j.Stderr)
-	for _, s := range listing.States {
-		for _, holder := range s.Holds {
-			isReplaced := replaced.IsUnfinished() && s.Name() == replaced.State && holder == replaced.Holder
-			if isReplaced || holder == j.Holder || s.Name() == ended.State && holder == ended.Holder {
-				err = errors.Join(err, j.Place.Release(ctx, s.Name(), holder, j.Stderr))
+	listing, err := j.Destination.List(ctx, j.Stderr)
+	for _, s := range listing.Backups {
+		for _, holder := range s.Pins {
+			isReplaced := replaced.IsUnfinished() && s.Name() == replaced.Backup && holder == replaced.PinName
+			if isReplaced || holder == j.Holder || s.Name() == ended.Backup && holder == ended.PinName {
+				err = errors.Join(err, j.Destination.Unpin(ctx, s.Name(), holder, j.Stderr))
 			}
 		}
 	}
-	if err != nil && ended.Holder != "" {
-		j.warnOfHold(ended, err)
+	if err != nil && ended.PinName != "" {
+		j.warnOfPin(ended, err)
 	}
-	if replaced.IsUnfinished() && !slices.ContainsFunc(listing.States, func(s model.State) bool { return s.Name() == replaced.State }) {
-		j.releaseElsewhere(ctx, replaced)
+	if replaced.IsUnfinished() && !slices.ContainsFunc(listing.Backups, func(s model.Backup) bool { return s.Name() == replaced.Backup }) {
+		j.unpinElsewhere(ctx, replaced)
 	}
 }
 
 // unpinElsewhere removes a pin at the destination that the record names.
-func (j *Job) releaseElsewhere(ctx context.Context, r control.Restore) {
-	if r.Holder == "" {
+func (j *Job) unpinElsewhere(ctx context.Context, r control.Restore) {
+	if r.PinName == "" {
 		return
 	}
-	place, err := backup.ParsePlace(r.Folder)
+	destination, err := backup.ParseDestination(r.Destination)
 	if err == nil {
-		err = place.Release(ctx, r.State, r.Holder, j.Stderr)
+		err = destination.Unpin(ctx, r.Backup, r.PinName, j.Stderr)
 	}
-	if err != nil && place.IsLocalFolder() && r.Node != j.Node { // The folder is not one that the nodes share.
-		place.Host = r.Node
-		err = place.Release(ctx, r.State, r.Holder, j.Stderr)
+	if err != nil && destination.IsLocalFolder() && r.Node != j.Node { // The folder is not one that the nodes share.
+		destination.Host = r.Node
+		err = destination.Unpin(ctx, r.Backup, r.PinName, j.Stderr)
 	}
 	if err != nil {
-		j.warnOfHold(r, err)
+		j.warnOfPin(r, err)
 	}
 }
 
@@ -416,19 +416,19 @@ func (j *Job) GiveUp(ctx context.Context) error {
 	if err := j.To.Remember(ctx, control.Restore{}); err != nil {
 		return err
 	}
-	j.releaseElsewhere(ctx, last)
+	j.unpinElsewhere(ctx, last)
 	return nil
 }
 
 // suspect records at the destination that the backup was found corrupt.
 func (j *Job) suspect(ctx context.Context, why error) {
 	if j.Holder != "" && errors.Is(why, backup.ErrDamaged) {
-		_ = j.Place.Suspect(ctx, j.State.Name(), j.Stderr) // The user hears of the damage in any case.
+		_ = j.Destination.MarkSuspect(ctx, j.Backup.Name(), j.Stderr) // The user hears of the damage in any case.
 	}
 }
 
 func (j *Job) warnOfRest(begun control.Restore) {
-	next := fmt.Sprintf("Repeat the command, which goes on with the backup %s, or run 'urbdadm restore --give-up %s'.", begun.State, j.Name)
+	next := fmt.Sprintf("Repeat the command, which goes on with the backup %s, or run 'urbdadm restore --give-up %s'.", begun.Backup, j.Name)
 	if j.Undo != "" {
 		next = fmt.Sprintf("Repeat the command, or bring the earlier data back with 'urbdadm rollback %s %s'.", j.Name, j.Undo)
 	}
@@ -439,8 +439,8 @@ func (j *Job) warnOfRest(begun control.Restore) {
 	}
 }
 
-func (j *Job) warnOfHold(r control.Restore, err error) {
-	j.warn("The backup may still be pinned: %v. 'urbdadm backup --unpin %s %s' on %s ends that.", err, r.State, r.Folder, r.Node)
+func (j *Job) warnOfPin(r control.Restore, err error) {
+	j.warn("The backup may still be pinned: %v. 'urbdadm backup --unpin %s %s' on %s ends that.", err, r.Backup, r.Destination, r.Node)
 }
 
 func (j *Job) warn(format string, args ...any) {
@@ -449,7 +449,7 @@ func (j *Job) warn(format string, args ...any) {
 }
 
 // absolute returns a folder as other commands find it. The record has to fit into a note, so a very long name is cut.
-func absolute(p backup.Place) string {
+func absolute(p backup.Destination) string {
 	if whole, err := filepath.Abs(p.Path); err == nil && p.IsLocalFolder() {
 		p.Path = whole
 	}
@@ -457,7 +457,7 @@ func absolute(p backup.Place) string {
 }
 
 // HolderFor returns the name under which a node pins a backup while it restores it to a target.
-func HolderFor(destination, node string) string {
+func HolderFor(target, node string) string {
 	plain := func(text string) string {
 		return fmt.Sprintf("%.56s", strings.Map(func(r rune) rune {
 			if r == '.' || r == '-' || '0' <= r && r <= '9' || 'A' <= r && r <= 'Z' || 'a' <= r && r <= 'z' {
@@ -466,5 +466,5 @@ func HolderFor(destination, node string) string {
 			return '_'
 		}, text))
 	}
-	return "restore-" + plain(destination) + "@" + plain(node)
+	return "restore-" + plain(target) + "@" + plain(node)
 }

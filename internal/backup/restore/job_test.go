@@ -36,15 +36,15 @@ func addState(t *testing.T, path string, size, number int64, data []byte) {
 
 // The backup that undoes a rollback has a block of an earlier backup, which is corrupt. The volume has grown since the target.
 func TestUndoHasToBeReadable(t *testing.T) {
-	place, precious := backup.Place{Path: t.TempDir()}, bytes.Repeat([]byte("precious"), block.Size/8)
-	addState(t, place.Path, 1<<20, 1, bytes.Repeat([]byte{1}, block.Size))
-	addState(t, place.Path, 1<<20, 2, precious)
-	addState(t, place.Path, 2<<20, 300, bytes.Repeat([]byte{3}, block.Size))
-	j := &Job{Place: place, Word: "1", Undo: "3", Volumes: []model.Volume{{Size: 1 << 20}}, Progress: func(string, int64, int64) {}, Stderr: io.Discard}
+	destination, precious := backup.Destination{Path: t.TempDir()}, bytes.Repeat([]byte("precious"), block.Size/8)
+	addState(t, destination.Path, 1<<20, 1, bytes.Repeat([]byte{1}, block.Size))
+	addState(t, destination.Path, 1<<20, 2, precious)
+	addState(t, destination.Path, 2<<20, 300, bytes.Repeat([]byte{3}, block.Size))
+	j := &Job{Destination: destination, Selector: "1", Undo: "3", Volumes: []model.Volume{{Size: 1 << 20}}, Progress: func(string, int64, int64) {}, Stderr: io.Discard}
 	if err := j.checkUndo(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	path := place.Path + "/layers/2-0.qcow2"
+	path := destination.Path + "/layers/2-0.qcow2"
 	layer, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestUndoHasToBeReadable(t *testing.T) {
 	if err := j.Write(t.Context()); !errors.Is(err, backup.ErrDamaged) {
 		t.Errorf("the rollback gives %v", err)
 	}
-	if l, err := place.List(t.Context(), io.Discard); err != nil || l.States[2].Damage == "" {
+	if l, err := destination.List(t.Context(), io.Discard); err != nil || l.Backups[2].Damage == "" {
 		t.Errorf("the folder lists %+v, %v", l, err)
 	}
 }

@@ -65,7 +65,7 @@ func (p *Path) IsInPlace() bool { return p.Exists && !p.info.Mode().IsRegular() 
 func (p *Path) Remember(_ context.Context, next control.Restore) error {
 	p.Restore = next
 	if err := p.Write(p.varLib); err != nil && next.IsUnfinished() {
-		terminal.Labelled(p.stderr, "warning", fmt.Sprintf("This restore cannot be remembered: %v. If you have to repeat it, add --state %s.", err, next.State))
+		terminal.Labelled(p.stderr, "warning", fmt.Sprintf("This restore cannot be remembered: %v. If you have to repeat it, add --state %s.", err, next.Backup))
 	} else if left, _ := unfinished.ReadPath(p.varLib, p.Target); err != nil && left.IsUnfinished() {
 		return err
 	}
@@ -86,7 +86,7 @@ func (p *Path) CheckIdle() error {
 
 // Open implements Target, for one volume. It refuses a path that has DRBD's meta data, because the write would not be
 // replicated to the other nodes.
-func (p *Path) Open(_ context.Context, volumes []model.Volume) ([]Target, error) {
+func (p *Path) Open(_ context.Context, volumes []model.Volume) ([]VolumeTarget, error) {
 	if p.IsInPlace() && p.info.Mode().Type() != fs.ModeDevice {
 		return nil, fmt.Errorf("%s is neither a plain file nor a disk. Name a file, a disk or a resource", p.name)
 	}
@@ -97,7 +97,7 @@ func (p *Path) Open(_ context.Context, volumes []model.Volume) ([]Target, error)
 			return nil, fmt.Errorf("%s has DRBD's meta data, so it belongs to a resource. Restore to that resource on its Primary, or run 'urbdadm wipe-md' first", p.name)
 		}
 	}
-	var t Target
+	var t VolumeTarget
 	var err error
 	if p.IsInPlace() {
 		t, err = openDisk(p.name, volumes[0].Size)
@@ -107,7 +107,7 @@ func (p *Path) Open(_ context.Context, volumes []model.Volume) ([]Target, error)
 	if err != nil {
 		return nil, err
 	}
-	return []Target{t}, nil
+	return []VolumeTarget{t}, nil
 }
 
 // hasMetaData looks for a superblock of any version at both ends. It reads past the page cache, as the daemon writes.
@@ -168,7 +168,7 @@ func removePartial(path string) error {
 
 // isOpenElsewhere reports whether a loop device or another program has a file open. Only then does the kernel refuse a
 // write lease with EAGAIN.
-func isHeld(path string) bool {
+func isOpenElsewhere(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {
 		return false
@@ -186,11 +186,11 @@ func isHeld(path string) bool {
 var leasingFileSystems = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC}
 
 // newFile takes the owner and the mode from the file that is to be replaced, unless that is nil.
-func newFile(path string, size int64, replaced fs.FileInfo) (Target, error) {
+func newFile(path string, size int64, replaced fs.FileInfo) (VolumeTarget, error) {
 	if strings.HasPrefix(path, "/dev/") && !strings.HasPrefix(path, "/dev/shm/") {
 		return nil, fmt.Errorf("there is no disk %s. 'lsblk' lists the disks", path)
 	}
-	if replaced != nil && isHeld(path) {
+	if replaced != nil && isOpenElsewhere(path) {
 		return nil, fmt.Errorf("%s is in use, and its user would go on with the old data. Stop what has it open, or unmount it", path)
 	}
 	if err := removePartial(path); err != nil {

@@ -42,14 +42,14 @@ type Resource struct {
 // FindResource asks the daemon for a resource.
 func FindResource(name string, stderr io.Writer) (*Resource, error) {
 	r := &Resource{name: name, stderr: stderr}
-	if err := r.look(); err != nil {
+	if err := r.refresh(); err != nil {
 		return nil, err
 	}
 	r.last = r.now.Restore().Restore
 	return r, nil
 }
 
-func (r *Resource) look() error {
+func (r *Resource) refresh() error {
 	running, err := client.ExamineNamed(r.name)
 	if r.now = control.FindResource(running, r.name); err == nil && r.now == nil {
 		return fmt.Errorf("%s %w", r.name, ErrNotUp)
@@ -82,7 +82,7 @@ func (r *Resource) checkRole() error {
 
 // CheckFree refuses a resource that cannot take these volumes now, whatever their sizes are.
 func (r *Resource) CheckFree(volumes []model.Volume) error {
-	if err := r.look(); err != nil {
+	if err := r.refresh(); err != nil {
 		return err
 	}
 	if s, _ := servicefile.Read(r.name); s != nil && s.Mode == servicefile.Run && !r.last.IsUnfinished() && !isKeptAway(r.name) { // A damaged file starts nothing.
@@ -113,10 +113,10 @@ func isKeptAway(resource string) bool {
 // sharesHistoryWith reports whether the resource has a data generation in common with a backup. The disks of any other
 // resource may differ from each other where nothing has been written yet, so this node's copy says nothing about
 // theirs.
-func (r *Resource) isKinOf(s *model.State) bool {
+func (r *Resource) sharesHistoryWith(s *model.Backup) bool {
 	return !slices.ContainsFunc(s.Volumes, func(v model.Volume) bool {
 		d := r.now.Device(uint32(v.Number))
-		return d != nil && backup.LineageOf(r.now, d).To(v.Lineage) == view.Unrelated
+		return d != nil && backup.GenerationsOf(r.now, d).To(v.Generations) == view.Unrelated
 	})
 }
 
@@ -132,7 +132,7 @@ func (r *Resource) Lacks(volumes []model.Volume) map[int]uint64 {
 }
 
 // Open implements Target.
-func (r *Resource) Open(ctx context.Context, volumes []model.Volume) (targets []Target, err error) {
+func (r *Resource) Open(ctx context.Context, volumes []model.Volume) (targets []VolumeTarget, err error) {
 	if err := r.CheckFree(volumes); err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (r *Resource) Open(ctx context.Context, volumes []model.Volume) (targets []
 		defer func() { _ = r.ask(&genl.RestoreParms{}) }() // The admission also lapses by itself.
 	}
 	for _, v := range volumes {
-		var t Target
+		var t VolumeTarget
 		if d := r.now.Device(uint32(v.Number)); d.Stats.Socket != "" {
 			t, err = openSocket(ctx, d.Stats.Socket, v.Size)
 		} else {
@@ -172,7 +172,7 @@ func hasOtherClients(d control.Device) bool { return strings.Contains(d.Facts.Cl
 // checkUnused returns an error if the resource may have been written since Open, so that the named backup may lack
 // those writes. Only the record of the restore keeps further clients away, so this is called after Remember.
 func (r *Resource) checkUnused(state string) error {
-	if err := r.look(); err != nil {
+	if err := r.refresh(); err != nil {
 		return err
 	}
 	isShared := slices.ContainsFunc(r.now.Devices, func(d control.Device) bool { return r.last.Has(int(d.Volume)) && hasOtherClients(d) })
@@ -184,7 +184,7 @@ func (r *Resource) checkUnused(state string) error {
 
 // How long Remember waits for the daemons.
 const (
-	answerPatience = time.Minute
+	answerTimeout = time.Minute
 	// folderTimeout leaves a peer the time to tell that its folder works again. It looks at that once a second.
 	folderTimeout = 3 * time.Second
 )
@@ -202,7 +202,7 @@ func (r *Resource) checkFolders(ctx context.Context) error {
 		return c.Facts.CannotStoreVote && slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState != genl.Diskless })
 	}
 	for began := time.Now(); ; {
-		if err := r.look(); err != nil {
+		if err := r.refresh(); err != nil {
 			return err
 		}
 		peer := slices.IndexFunc(r.now.Connections, cannotStore)
@@ -222,7 +222,7 @@ func (r *Resource) checkFolders(ctx context.Context) error {
 
 // Remember implements Target. It returns when this node and its connected peers have stored the record.
 func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
-	if err := r.look(); err != nil {
+	if err := r.refresh(); err != nil {
 		return err
 	}
 	for _, d := range r.now.Devices { // A socket takes further clients, and the check of the backup has taken its time.
@@ -230,7 +230,7 @@ func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 			return fmt.Errorf("volume %d of %s has come into use by one of these: %s. Stop that first", d.Volume, r.name, d.Facts.Clients)
 		}
 	}
-	next.Turn = r.last.Turn
+	next.Version = r.last.Version
 	text, err := jsonform.Marshal(next)
 	if err == nil {
 		err = r.ask(&genl.RestoreParms{Record: string(text)})
@@ -241,7 +241,7 @@ func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 	isWithdrawal := r.hasFailed && !next.IsUnfinished()
 	r.hasFailed = false
 	if isWithdrawal { // Nothing has been overwritten, and to wait for the node that has failed would tell nothing new.
-		err = r.look()
+		err = r.refresh()
 		if err == nil {
 			r.last = r.now.Restore().Restore
 		}
@@ -265,7 +265,7 @@ func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
 // awaitStored returns when each node has stored the record or has failed to. fault tells of the first that has failed.
 func (r *Resource) awaitStored(ctx context.Context) (fault, err error) {
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		if err := r.look(); err != nil {
+		if err := r.refresh(); err != nil {
 			return nil, err
 		}
 		f := r.now.Restore()
@@ -274,7 +274,7 @@ func (r *Resource) awaitStored(ctx context.Context) (fault, err error) {
 		switch {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
-		case !isPending || time.Since(began) > answerPatience:
+		case !isPending || time.Since(began) > answerTimeout:
 			return whyNotStored(f), nil
 		}
 	}
@@ -286,13 +286,13 @@ func whyNotStored(f control.RestoreFacts) error {
 	case f.StoreError != "":
 		return fmt.Errorf("this node cannot store its record of the restore: %s. %s", f.StoreError, repairFolder)
 	case !f.IsStored:
-		return fmt.Errorf("this node has not stored its record of the restore within %v. Check the file system of /var/lib/urbd", answerPatience)
+		return fmt.Errorf("this node has not stored its record of the restore within %v. Check the file system of /var/lib/urbd", answerTimeout)
 	case len(f.Awaited) == 0:
 		return nil
 	case f.PeerErrors[f.Awaited[0]] != "":
 		return fmt.Errorf("%s cannot store its record of the restore: %s. %s", f.Awaited[0], f.PeerErrors[f.Awaited[0]], repairPeer)
 	}
-	return fmt.Errorf("%s has not stored its record of the restore within %v. Check it with 'urbdadm health', or disconnect it", f.Awaited[0], answerPatience)
+	return fmt.Errorf("%s has not stored its record of the restore within %v. Check it with 'urbdadm health', or disconnect it", f.Awaited[0], answerTimeout)
 }
 
 func (r *Resource) warn(format string, args ...any) {

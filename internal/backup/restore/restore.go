@@ -25,7 +25,7 @@ import (
 )
 
 // A VolumeTarget receives one volume. Nothing in it changes before the first write.
-type Target interface {
+type VolumeTarget interface {
 	// Write and Zero are called in ascending order, and may return before they are done.
 	Write(data []byte, offset int64) error
 	Zero(offset, length int64) error
@@ -40,7 +40,7 @@ type Source interface {
 }
 
 // Volume writes all of a volume, also its holes.
-func Volume(ctx context.Context, from Source, v model.Volume, to Target, progress model.Progress) error {
+func Volume(ctx context.Context, from Source, v model.Volume, to VolumeTarget, progress model.Progress) error {
 	w := &writer{ctx: ctx, volume: v, to: to, progress: progress}
 	err := w.write([]block.Run{{Count: block.Count(v.Size)}}, func(take func(*block.Batch) error) error { return from.Read(ctx, v.Number, take) })
 	if err != nil {
@@ -56,7 +56,7 @@ const mostZeroes = 256 << 20
 type writer struct {
 	ctx      context.Context
 	volume   model.Volume
-	to       Target
+	to       VolumeTarget
 	progress model.Progress
 
 	left    []block.Run // These blocks are still to be written.

@@ -41,7 +41,7 @@ type socket struct {
 }
 
 // openSocket connects to a volume's NBD socket. The connection ends with ctx, because the volume's I/O may be suspended.
-func openSocket(ctx context.Context, path string, size int64) (Target, error) {
+func openSocket(ctx context.Context, path string, size int64) (VolumeTarget, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
 	if err != nil {
 		return nil, err

@@ -16,10 +16,10 @@ import (
 // View returns a backup as a frozen view, which reads only the blocks that are asked for, and verifies each against its hash.
 // The first read that fails breaks the view. Its Close closes from.
 func View(ctx context.Context, from backup.Reader) view.View {
-	return &stateView{ctx: ctx, from: from, broken: make(chan struct{})}
+	return &backupView{ctx: ctx, from: from, broken: make(chan struct{})}
 }
 
-type stateView struct {
+type backupView struct {
 	ctx    context.Context
 	broken chan struct{}
 
@@ -28,34 +28,34 @@ type stateView struct {
 	err  error
 }
 
-func (s *stateView) Info() view.Info { return view.Info{Time: s.from.State().Time} }
+func (s *backupView) Info() view.Info { return view.Info{Time: s.from.Backup().Time} }
 
-func (s *stateView) Volumes() (all []view.Volume) {
-	for _, v := range s.from.State().Volumes {
+func (s *backupView) Volumes() (all []view.Volume) {
+	for _, v := range s.from.Backup().Volumes {
 		all = append(all, storedVolume{s, v})
 	}
 	return all
 }
 
-func (s *stateView) Close() error { return s.from.Close() }
+func (s *backupView) Close() error { return s.from.Close() }
 
-func (s *stateView) Broken() <-chan struct{} { return s.broken }
+func (s *backupView) Broken() <-chan struct{} { return s.broken }
 
-func (s *stateView) Err() error {
+func (s *backupView) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
 type storedVolume struct {
-	of     *stateView
+	of     *backupView
 	stored model.Volume
 }
 
-func (v storedVolume) Number() int           { return v.stored.Number }
-func (v storedVolume) Size() int64           { return v.stored.Size }
-func (v storedVolume) Lineage() view.Lineage { return v.stored.Lineage }
-func (v storedVolume) Release(int64)         {}
+func (v storedVolume) Number() int                   { return v.stored.Number }
+func (v storedVolume) Size() int64                   { return v.stored.Size }
+func (v storedVolume) Generations() view.Generations { return v.stored.Generations }
+func (v storedVolume) Release(int64)                 {}
 
 func (v storedVolume) Extent(offset, limit int64) (length int64, isHole bool, err error) {
 	end := offset + min(limit, v.Size()-offset)
@@ -75,7 +75,7 @@ func blocksOf(offset, end int64) block.Run {
 }
 
 // ask makes a call to the reader. The first one that fails breaks the view.
-func (s *stateView) ask(call func() error) error {
+func (s *backupView) ask(call func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err != nil {

@@ -57,7 +57,7 @@ func Gather(conf *config.Resources, resource string) (map[string][]byte, error) 
 	} else {
 		problems = append(problems, err)
 	}
-	if b := farcopy.Look(resource); b != nil {
+	if b := farcopy.Read(resource); b != nil {
 		text, err := attachment.Encode(farcopy.Schedule{Folder: b.Folder, Seconds: b.Seconds, Options: b.Options})
 		add(scheduleName, text, errors.Join(b.Unreadable, err))
 	}

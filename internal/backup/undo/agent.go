@@ -27,7 +27,7 @@ import (
 type step string
 
 const (
-	stepLook     step = "look"
+	stepStatus   step = "look"
 	stepAwait    step = "await"    // Go on waiting for the step before.
 	stepRemember step = "remember" // Save the destination on this node.
 	stepList     step = "list"
@@ -48,9 +48,9 @@ type request struct {
 	Name     string    `json:"Name"`
 	Taken    time.Time `json:"Taken"` // With stepChoose, the instant of the backup that is meant.
 
-	Home       *farcopy.Home `json:"Home"`
-	IsRepeated bool          `json:"IsRepeated"` // The destination is that of a schedule.
-	Anew       bool          `json:"Anew"`       // A folder that has vanished may be begun again.
+	Saved      *farcopy.SavedDestination `json:"Home"`
+	IsRepeated bool                      `json:"IsRepeated"` // The destination is that of a schedule.
+	Anew       bool                      `json:"Anew"`       // A folder that has vanished may be begun again.
 
 	Scratch      string `json:"Scratch"`
 	ScratchLimit int64  `json:"ScratchLimit"`
@@ -59,10 +59,10 @@ type request struct {
 type reply struct {
 	Busy *progress `json:"Busy"` // The step has not ended, and has come so far.
 
-	Standing standing      `json:"Standing"` // after stepLook
-	Listing  model.Listing `json:"Listing"`  // after stepList
-	Stored   backup.Result `json:"Stored"`   // after stepStore
-	Written  int64         `json:"Written"`  // after stepWrite, in bytes
+	Status  status        `json:"Standing"` // after stepStatus
+	Listing model.Listing `json:"Listing"`  // after stepList
+	Stored  backup.Result `json:"Stored"`   // after stepStore
+	Written int64         `json:"Written"`  // after stepWrite, in bytes
 }
 
 type progress struct {
@@ -72,7 +72,7 @@ type progress struct {
 }
 
 // status is what a node reports about the resource.
-type standing struct {
+type status struct {
 	Down      string `json:"Down"` // Why the resource cannot be used on the node, or "".
 	IsPrimary bool   `json:"IsPrimary"`
 	HasDisks  bool   `json:"HasDisks"`
@@ -87,12 +87,12 @@ type standing struct {
 	Restoring    string           `json:"Restoring"`    // The name of its backup, if that is known.
 	Restore      *control.Restore `json:"Restore"`      // The record of the last restore. An agent of 0.6 does not tell.
 
-	Home       *farcopy.Home `json:"Home"`
-	IsRepeated bool          `json:"IsRepeated"`
-	Unreadable string        `json:"Unreadable"` // Why the saved destination cannot be read.
+	Saved      *farcopy.SavedDestination `json:"Home"`
+	IsRepeated bool                      `json:"IsRepeated"`
+	Unreadable string                    `json:"Unreadable"` // Why the saved destination cannot be read.
 }
 
-func (s *standing) seesPrimary(name string) bool { return slices.Contains(s.Primaries, name) }
+func (s *status) seesPrimary(name string) bool { return slices.Contains(s.Primaries, name) }
 
 // A Machine is what the agent takes from the program that it runs in.
 type Machine struct {
@@ -152,31 +152,31 @@ func Handler(m Machine) remote.Handler {
 func (a *agent) show(what string, done, total int64) { a.progress.Store(&progress{what, done, total}) }
 
 func (a *agent) do(ctx context.Context, q *request, r *reply) (err error) {
-	var place backup.Place
-	if q.Home != nil {
-		if place, err = backup.AtHome(q.Home, q.IsRepeated); err != nil {
+	var destination backup.Destination
+	if q.Saved != nil {
+		if destination, err = backup.FromSaved(q.Saved, q.IsRepeated); err != nil {
 			return err
 		}
 	}
 	switch {
-	case q.Do == stepLook:
-		r.Standing = standingOf(q.Resource)
+	case q.Do == stepStatus:
+		r.Status = statusOf(q.Resource)
 	case q.Do == stepFlush:
 		// The file systems on a volume cannot be told from the others, because they may lie on LUKS or LVM, or in the namespace
 		// of a container. Nothing is frozen, so applications go on.
 		unix.Sync()
-	case q.Home == nil:
+	case q.Saved == nil:
 		err = fmt.Errorf("the step %q has no destination", q.Do)
 	case q.Do == stepRemember:
-		err = farcopy.WriteHome(q.Resource, q.Home)
+		err = farcopy.WriteDestination(q.Resource, q.Saved)
 	case q.Do == stepList:
-		r.Listing, err = place.Look(ctx, os.Stderr)
+		r.Listing, err = destination.ListOrEmpty(ctx, os.Stderr)
 	case q.Do == stepDelete:
-		err = place.Release(ctx, q.Name, model.SnapshotHolder(q.Name), os.Stderr)
+		err = destination.Unpin(ctx, q.Name, model.SnapshotHolder(q.Name), os.Stderr)
 	case q.Do == stepStore:
-		r.Stored, err = a.store(ctx, q, place)
+		r.Stored, err = a.store(ctx, q, destination)
 	case q.Do == stepChoose:
-		err = a.choose(ctx, q, place)
+		err = a.choose(ctx, q, destination)
 	case q.Do == stepClaim && a.job != nil:
 		err = a.claim(ctx, q.Resource)
 	case q.Do == stepWrite && a.job != nil:
@@ -189,19 +189,19 @@ func (a *agent) do(ctx context.Context, q *request, r *reply) (err error) {
 	return err
 }
 
-func standingOf(resource string) (s standing) {
+func statusOf(resource string) (s status) {
 	var err error
-	if s.Home, s.IsRepeated, err = farcopy.HomeOf(resource); err != nil {
-		s.Home, s.Unreadable = nil, err.Error()
+	if s.Saved, s.IsRepeated, err = farcopy.DestinationOf(resource); err != nil {
+		s.Saved, s.Unreadable = nil, err.Error()
 	}
-	r, err := promoter.Look(resource)
+	r, err := promoter.LoadResource(resource)
 	if err != nil {
 		s.Down = err.Error()
 		return s
 	}
 	s.Restore = new(r.Restore().Restore)
 	if r.Restore().IsUnfinished() {
-		s.Restoring = r.Restore().State
+		s.Restoring = r.Restore().Backup
 	}
 	if service, _ := servicefile.Read(resource); service != nil { // A damaged file starts nothing.
 		s.Service = service.Mode
@@ -222,16 +222,16 @@ func standingOf(resource string) (s standing) {
 	return s
 }
 
-// busyPatience is how long a snapshot waits for a backup that is under way.
-const busyPatience = 10 * time.Minute
+// busyTimeout is how long a snapshot waits for a backup that is under way.
+const busyTimeout = 10 * time.Minute
 
-func (a *agent) store(ctx context.Context, q *request, place backup.Place) (backup.Result, error) {
+func (a *agent) store(ctx context.Context, q *request, destination backup.Destination) (backup.Result, error) {
 	o, err := a.Backup(q.Resource)
 	if err != nil {
 		return backup.Result{}, err
 	}
-	o.Place, o.Snapshot, o.IsUrgent, o.AnyDate = place, q.Name, true, true
-	o.FolderID, o.Anew, o.Scratch, o.ScratchLimit = q.Home.ID, q.Anew, q.Scratch, q.ScratchLimit
+	o.Destination, o.Snapshot, o.IsUrgent, o.AnyDate = destination, q.Name, true, true
+	o.FolderID, o.Anew, o.Scratch, o.ScratchLimit = q.Saved.ID, q.Anew, q.Scratch, q.ScratchLimit
 	o.Progress = func(step backup.Step, done, total int64) {
 		if total > 0 {
 			a.show(string(step), done, total)
@@ -241,12 +241,12 @@ func (a *agent) store(ctx context.Context, q *request, place backup.Place) (back
 		r, err := backup.Run(ctx, o)
 		if errors.Is(err, backup.ErrForeign) || errors.Is(err, model.ErrOlder) {
 			return r, fmt.Errorf("%w. Only 'urbdadm backup' takes --force. If these data are to follow the backups there, run 'urbdadm backup %s %s --force' on %s, and repeat the command",
-				err, q.Resource, remote.Quote(place.String()), o.Node)
+				err, q.Resource, remote.Quote(destination.String()), o.Node)
 		}
 		waited := time.Since(began)
-		if !errors.Is(err, backup.ErrBusy) || waited > busyPatience {
+		if !errors.Is(err, backup.ErrBusy) || waited > busyTimeout {
 			return r, err
 		}
-		a.show("waiting for another backup", int64(waited), int64(busyPatience))
+		a.show("waiting for another backup", int64(waited), int64(busyTimeout))
 	}
 }

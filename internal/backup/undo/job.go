@@ -18,12 +18,12 @@ import (
 
 // A Job is one run of a command.
 type Job struct {
-	Resource string
-	Hosts    []string      // All nodes, as ssh knows them. This one is first.
-	Place    *backup.Place // It is nil unless the command line names one.
-	Anew     bool          // A folder that has vanished may be begun again.
-	Yes      bool          // The plan needs no confirmation.
-	DryRun   bool          // Nothing is changed.
+	Resource    string
+	Hosts       []string            // All nodes, as ssh knows them. This one is first.
+	Destination *backup.Destination // It is nil unless the command line names one.
+	Anew        bool                // A folder that has vanished may be begun again.
+	Yes         bool                // The plan needs no confirmation.
+	DryRun      bool                // Nothing is changed.
 
 	Scratch      string // This and ScratchLimit are as in view.Options.
 	ScratchLimit int64
@@ -35,7 +35,7 @@ type Job struct {
 	nodes  []*node          // This node, and those of its connected peers that have answered.
 	missed map[string]error // Why the other connected peers have not.
 
-	home       *farcopy.Home
+	saved      *farcopy.SavedDestination
 	isRepeated bool
 	listing    model.Listing
 }
@@ -43,13 +43,13 @@ type Job struct {
 // node is a host with the status that it has last reported.
 type node struct {
 	*remote.Session
-	standing
+	status
 }
 
 // ask returns when the step has ended.
 func (j *Job) ask(n *node, q request) (r reply, err error) {
 	defer j.Progress("", 0, 0)
-	q.Resource, q.Home, q.IsRepeated, q.Anew, q.Scratch, q.ScratchLimit = j.Resource, j.home, j.isRepeated, j.Anew, j.Scratch, j.ScratchLimit
+	q.Resource, q.Saved, q.IsRepeated, q.Anew, q.Scratch, q.ScratchLimit = j.Resource, j.saved, j.isRepeated, j.Anew, j.Scratch, j.ScratchLimit
 	for {
 		r = reply{}
 		if err := n.Ask(q, &r); err != nil || r.Busy == nil {
@@ -71,8 +71,8 @@ func (j *Job) reach(host string) error {
 		return err
 	}
 	n := &node{Session: session}
-	r, err := j.ask(n, request{Do: stepLook})
-	if n.standing = r.Standing; err == nil && n.Down != "" {
+	r, err := j.ask(n, request{Do: stepStatus})
+	if n.status = r.Status; err == nil && n.Down != "" {
 		err = fmt.Errorf("%s: %s", host, n.Down)
 	}
 	if err != nil {
@@ -100,12 +100,12 @@ func (j *Job) begin() error {
 	if near == nil {
 		return j.noSender()
 	}
-	if err := j.findHome(near); err != nil {
+	if err := j.findDestination(near); err != nil {
 		return err
 	}
 	// The other commands of a node go by its own file. If this fails, the next command tries again.
 	for _, n := range j.nodes {
-		if j.Place == nil && !j.DryRun && !j.isRepeated && n.Home != nil && n.Home.Turn < j.home.Turn {
+		if j.Destination == nil && !j.DryRun && !j.isRepeated && n.Saved != nil && n.Saved.Version < j.saved.Version {
 			_ = j.do(n, stepRemember, "")
 		}
 	}
@@ -113,11 +113,11 @@ func (j *Job) begin() error {
 	if j.listing = r.Listing; err != nil {
 		return err
 	}
-	if j.home.ID != "" && j.listing.ID != j.home.ID && j.newest() == nil && !j.Anew {
-		return fmt.Errorf("%s: %w", j.home.Place, backup.ErrVanished)
+	if j.saved.ID != "" && j.listing.ID != j.saved.ID && j.newest() == nil && !j.Anew {
+		return fmt.Errorf("%s: %w", j.saved.Location, backup.ErrVanished)
 	}
 	if newest := j.newest(); newest != nil && !backup.IsNameOf(j.Resource, newest.Resource) {
-		return fmt.Errorf("%s: %w: it has the resource %q. Choose another destination", j.home.Place, backup.ErrForeign, newest.Resource)
+		return fmt.Errorf("%s: %w: it has the resource %q. Choose another destination", j.saved.Location, backup.ErrForeign, newest.Resource)
 	}
 	return nil
 }
@@ -135,67 +135,67 @@ func (j *Job) find(fits func(*node) bool) *node {
 	return nil
 }
 
-func (j *Job) newest() *model.State {
-	if len(j.listing.States) == 0 {
+func (j *Job) newest() *model.Backup {
+	if len(j.listing.Backups) == 0 {
 		return nil
 	}
-	return &j.listing.States[len(j.listing.States)-1]
+	return &j.listing.Backups[len(j.listing.Backups)-1]
 }
 
 // knownDestination returns the destination that the nodes know, or nil. That of a schedule wins, then the higher
 // version, and then that of the node near.
-func (j *Job) knownHome(near *node) (_ *farcopy.Home, isRepeated bool) {
+func (j *Job) knownDestination(near *node) (_ *farcopy.SavedDestination, isRepeated bool) {
 	for _, wantsSchedule := range []bool{true, false} {
-		knowing := slices.DeleteFunc(slices.Concat([]*node{near}, j.nodes), func(n *node) bool { return n.Home == nil || n.IsRepeated != wantsSchedule })
+		knowing := slices.DeleteFunc(slices.Concat([]*node{near}, j.nodes), func(n *node) bool { return n.Saved == nil || n.IsRepeated != wantsSchedule })
 		if len(knowing) > 0 {
-			return new(*slices.MaxFunc(knowing, func(a, b *node) int { return cmp.Compare(a.Home.Turn, b.Home.Turn) }).Home), wantsSchedule
+			return new(*slices.MaxFunc(knowing, func(a, b *node) int { return cmp.Compare(a.Saved.Version, b.Saved.Version) }).Saved), wantsSchedule
 		}
 	}
 	return nil, false
 }
 
-// findDestination chooses the destination, and spells it so that it means the same on every node. A folder or a
+// findTarget chooses the destination, and spells it so that it means the same on every node. A folder or a
 // repository that the command names without a host is on this node, and such a folder of a schedule is on near.
-func (j *Job) findHome(near *node) (err error) {
-	j.home, j.isRepeated = j.knownHome(near)
-	if j.home != nil {
-		known, err := backup.ParsePlace(j.home.Place)
+func (j *Job) findDestination(near *node) (err error) {
+	j.saved, j.isRepeated = j.knownDestination(near)
+	if j.saved != nil {
+		known, err := backup.ParseDestination(j.saved.Location)
 		if err != nil {
 			return err
 		}
 		if known.IsLocalFolder() {
 			known.Host, j.isRepeated = near.Host, false
 		}
-		j.home.Place = known.String()
+		j.saved.Location = known.String()
 	}
 	switch {
-	case j.Place != nil:
-		named := *j.Place
+	case j.Destination != nil:
+		named := *j.Destination
 		if named.IsLocalFolder() {
 			named.Host = j.Hosts[0]
 			named.Path, err = filepath.Abs(named.Path)
 		}
-		isNew := j.home == nil || j.home.Place != named.String()
+		isNew := j.saved == nil || j.saved.Location != named.String()
 		if filepath.IsAbs(named.Restic) {
 			named.Keys = new(*named.Keys)
-			if !isNew && j.home.Keys != nil {
-				named.Keys.Host = j.home.Keys.Host
+			if !isNew && j.saved.Keys != nil {
+				named.Keys.Host = j.saved.Keys.Host
 			}
 			if isNew && named.Keys.Host == "" || j.Anew {
 				named.Keys.Host = j.Hosts[0]
 			}
 		}
 		if isNew {
-			next := &farcopy.Home{Place: named.String()}
-			if j.home != nil {
-				next.Turn = j.home.Turn + 1
+			next := &farcopy.SavedDestination{Location: named.String()}
+			if j.saved != nil {
+				next.Version = j.saved.Version + 1
 			}
-			j.home, j.isRepeated = next, false
+			j.saved, j.isRepeated = next, false
 		}
-		j.home.Keys = named.Keys
+		j.saved.Keys = named.Keys
 	case near.Unreadable != "":
 		err = fmt.Errorf("%s: %s", near.Host, near.Unreadable)
-	case j.home == nil:
+	case j.saved == nil:
 		err = fmt.Errorf("%s has no repeated backup, and no destination for snapshots yet. Name one, as in 'urbdadm snapshot %[1]s NAME --to vault:/var/backups/%[1]s'", j.Resource)
 	}
 	return err
@@ -221,7 +221,7 @@ func (j *Job) sender() (*node, error) {
 		newest := j.newest()
 		return newest != nil && strings.EqualFold(strings.Split(newest.Node, ".")[0], strings.Split(n.Host, ".")[0])
 	}
-	hasFolder := func(n *node) bool { return strings.HasPrefix(j.home.Place, n.Host+":") }
+	hasFolder := func(n *node) bool { return strings.HasPrefix(j.saved.Location, n.Host+":") }
 	for _, isPreferred := range []func(*node) bool{hasSent, hasFolder, func(*node) bool { return true }} {
 		if n := j.find(func(n *node) bool { return n.IsFit && !n.MayLag && isPreferred(n) }); n != nil {
 			return n, nil

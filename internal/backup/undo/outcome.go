@@ -17,9 +17,9 @@ func (r *rollback) afterLostWriter(err error) error {
 		if n == r.writer {
 			continue
 		}
-		answer, failed := r.ask(n, request{Do: stepLook})
-		n.standing = answer.Standing
-		if failed == nil && n.IsFit && n.Restore != nil && (survivor == nil || n.Restore.Turn > survivor.Restore.Turn) {
+		answer, failed := r.ask(n, request{Do: stepStatus})
+		n.status = answer.Status
+		if failed == nil && n.IsFit && n.Restore != nil && (survivor == nil || n.Restore.Version > survivor.Restore.Version) {
 			survivor = n
 		}
 	}
@@ -38,8 +38,8 @@ func (r *rollback) outcome(n *node, mayGoOn bool) string {
 		return fmt.Sprintf("It is not known whether the data were changed.%s 'urbdadm health %s' on %s tells of a rollback that has not ended", undo, r.Resource, r.writer.Host)
 	case n.Restore.IsUnfinished():
 		return fmt.Sprintf("The data may have been changed in part, so no node uses them.%s Repeat the command to finish the rollback", undo)
-	case n.Restore.Turn > before.Turn && n.Restore.State == r.state.Name():
-		return fmt.Sprintf("The data were changed.%s %s now has the backup %s", undo, r.Resource, r.state.Name())
+	case n.Restore.Version > before.Version && n.Restore.Backup == r.target.Name():
+		return fmt.Sprintf("The data were changed.%s %s now has the backup %s", undo, r.Resource, r.target.Name())
 	}
 	return "The data were not changed"
 }

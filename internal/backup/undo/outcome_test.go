@@ -10,10 +10,10 @@ import (
 
 func TestOutcomeAfterALostWriter(t *testing.T) {
 	r := &rollback{Job: &Job{Resource: "db"}, undo: "before-rollback-2"}
-	before := control.Restore{Turn: 2, State: r.state.Name()} // An earlier rollback went to the same backup.
-	r.writer = &node{&remote.Session{Host: "alpha"}, standing{Restore: &before}}
+	before := control.Restore{Version: 2, Backup: r.target.Name()} // An earlier rollback went to the same backup.
+	r.writer = &node{&remote.Session{Host: "alpha"}, status{Restore: &before}}
 	peer := func(last control.Restore, primaries ...string) *node {
-		return &node{standing: standing{Restore: &last, Primaries: primaries}}
+		return &node{status: status{Restore: &last, Primaries: primaries}}
 	}
 	for _, c := range []struct {
 		survivor *node
@@ -24,8 +24,8 @@ func TestOutcomeAfterALostWriter(t *testing.T) {
 		{peer(before), true, "were not changed"},
 		{peer(before, "alpha"), true, "not known"},
 		{peer(before, "alpha"), false, "were not changed"},
-		{peer(control.Restore{Turn: 3, State: before.State, Volumes: []int{0}}), true, "changed in part"},
-		{peer(control.Restore{Turn: 4, State: before.State}), true, "were changed. 'urbdadm rollback db before-rollback-2'"},
+		{peer(control.Restore{Version: 3, Backup: before.Backup, Volumes: []int{0}}), true, "changed in part"},
+		{peer(control.Restore{Version: 4, Backup: before.Backup}), true, "were changed. 'urbdadm rollback db before-rollback-2'"},
 	} {
 		if got := r.outcome(c.survivor, c.mayGoOn); !strings.Contains(got, c.want) {
 			t.Errorf("got %q, want %q", got, c.want)

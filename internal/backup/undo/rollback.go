@@ -13,19 +13,19 @@ import (
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // rollback is the plan and the progress of one rollback.
 type rollback struct {
 	*Job
-	state  model.State
+	target model.Backup
 	writer *node  // It is the Primary, or becomes that for a while.
 	sender *node  // It is nil after an unfinished restore, whose data are not worth keeping.
 	undo   string // The snapshot that gets the present data. It is empty without a sender.
@@ -48,8 +48,8 @@ func (j *Job) Rollback(word string) (err error) {
 		return err
 	}
 	fmt.Fprintln(j.Out)
-	choice := request{Do: stepChoose, Name: r.state.Name(), Taken: r.state.Time}
-	if names := r.state.Snapshots(); len(names) > 0 { // The backup of another sender may have the same name.
+	choice := request{Do: stepChoose, Name: r.target.Name(), Taken: r.target.Time}
+	if names := r.target.Snapshots(); len(names) > 0 { // The backup of another sender may have the same name.
 		choice.Name = names[0]
 	}
 	if _, err := j.ask(r.writer, choice); err != nil {
@@ -90,8 +90,8 @@ func (r *rollback) plan(word string) (err error) {
 	if err := r.begin(); err != nil {
 		return err
 	}
-	if r.state, err = model.Choose(r.listing.States, word); err != nil {
-		return fmt.Errorf("%s has no snapshot or backup %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", r.Resource, word, r.home.Place)
+	if r.target, err = model.Choose(r.listing.Backups, word); err != nil {
+		return fmt.Errorf("%s has no snapshot or backup %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", r.Resource, word, r.saved.Location)
 	}
 	primaries, err := r.primaries()
 	if err == nil {
@@ -116,14 +116,14 @@ func (r *rollback) plan(word string) (err error) {
 	}
 	for number := 1; ; number++ {
 		r.undo = fmt.Sprint("before-rollback-", number)
-		if _, err := model.Choose(r.listing.States, r.undo); err != nil {
+		if _, err := model.Choose(r.listing.Backups, r.undo); err != nil {
 			return r.listing.CheckNewSnapshot(r.undo)
 		}
 	}
 }
 
 func (r *rollback) show(word string) {
-	fmt.Fprintf(r.Out, "Plan to roll %s back to %s, as of %s, from %s:\n\n", r.Resource, word, r.state.Time.UTC().Format(time.RFC3339), r.home.Place)
+	fmt.Fprintf(r.Out, "Plan to roll %s back to %s, as of %s, from %s:\n\n", r.Resource, word, r.target.Time.UTC().Format(time.RFC3339), r.saved.Location)
 	if r.sender == nil {
 		fmt.Fprintln(r.Out, "  The present data are a part of a restore that has not ended, and are not kept.")
 	} else {
@@ -160,11 +160,11 @@ func (r *rollback) replaceData() (err error) {
 	} else if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.Out, "%s now has the backup %s. %s had to be written.\n", r.Resource, r.state.Name(), prose.Bytes(uint64(done.Written)))
+	fmt.Fprintf(r.Out, "%s now has the backup %s. %s had to be written.\n", r.Resource, r.target.Name(), prose.Bytes(uint64(done.Written)))
 	if r.sender != nil {
 		from := ""
-		if r.Place != nil {
-			from = " --from " + remote.Quote(r.home.Place)
+		if r.Destination != nil {
+			from = " --from " + remote.Quote(r.saved.Location)
 		}
 		fmt.Fprintf(r.Out, "'urbdadm rollback %s %s%s' undoes that.\n", r.Resource, r.undo, from)
 	}
@@ -177,7 +177,7 @@ func (r *rollback) notKept(err error) error {
 		return remote.Unchanged(err)
 	}
 	return fmt.Errorf("%w. To go back without keeping the present data, run 'urbdadm restore %s %s --state %s' on the Primary",
-		remote.Unchanged(err), remote.Quote(r.home.Place), r.Resource, r.state.Name())
+		remote.Unchanged(err), remote.Quote(r.saved.Location), r.Resource, r.target.Name())
 }
 
 func (r *rollback) leave() error {
@@ -190,7 +190,7 @@ func (r *rollback) leave() error {
 
 // The rest of this file is the side of the agent.
 
-func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err error) {
+func (a *agent) choose(ctx context.Context, q *request, destination backup.Destination) (err error) {
 	if err := a.lockRollback(q.Resource); err != nil {
 		return err
 	}
@@ -201,12 +201,12 @@ func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err
 	if err != nil {
 		return err
 	}
-	job := &restore.Job{Place: place, Word: q.Name, To: a.resource, Name: q.Resource, Node: o.Node, Holder: restore.HolderFor(q.Resource, o.Node),
+	job := &restore.Job{Destination: destination, Selector: q.Name, To: a.resource, Name: q.Resource, Node: o.Node, Holder: restore.HolderFor(q.Resource, o.Node),
 		Progress: a.show, Stderr: os.Stderr}
 	if err := job.Choose(ctx); err != nil {
 		return err
 	}
-	if !job.State.Time.Equal(q.Taken) {
+	if !job.Backup.Time.Equal(q.Taken) {
 		job.Close()
 		return fmt.Errorf("%s stands for another backup than the plan has shown. Repeat the command", q.Name)
 	}
@@ -214,7 +214,7 @@ func (a *agent) choose(ctx context.Context, q *request, place backup.Place) (err
 		job.Close()
 		return fmt.Errorf("%s is smaller than the backup. Grow it, or use 'urbdadm restore'", q.Resource)
 	}
-	if err := job.Keep(ctx); err != nil {
+	if err := job.PinEarly(ctx); err != nil {
 		job.Close()
 		return err
 	}
@@ -228,7 +228,7 @@ func (a *agent) lockRollback(resource string) (err error) {
 	if err := os.MkdirAll(folders.Run, 0o755); err != nil { // The daemon may have another run directory.
 		return err
 	}
-	path := kept.RollbackLock.Path(folders.Run, resource)
+	path := statefile.RollbackLock.Path(folders.Run, resource)
 	if a.lock, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (a *agent) lockRollback(resource string) (err error) {
 }
 
 func (a *agent) claim(ctx context.Context, resource string) error {
-	r, err := promoter.Look(resource)
+	r, err := promoter.LoadResource(resource)
 	if err != nil {
 		return err
 	}

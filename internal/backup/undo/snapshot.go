@@ -18,7 +18,7 @@ func (j *Job) Snapshot(name string) error {
 		return remote.Unchanged(err)
 	}
 	if j.DryRun {
-		fmt.Fprintf(j.Out, "%s would store the snapshot %s of %s in %s.\n", sender.Host, name, j.Resource, j.home.Place)
+		fmt.Fprintf(j.Out, "%s would store the snapshot %s of %s in %s.\n", sender.Host, name, j.Resource, j.saved.Location)
 		return nil
 	}
 	for _, n := range primaries {
@@ -31,12 +31,12 @@ func (j *Job) Snapshot(name string) error {
 		return err
 	}
 	fmt.Fprintf(j.Out, "%s: the snapshot %s is stored as the backup %s in %s.\n%s has read %s, and stored %s.\n",
-		j.Resource, name, r.Stored.Name, j.home.Place, sender.Host, prose.Bytes(uint64(r.Stored.Read)), prose.Bytes(uint64(max(r.Stored.Changed, 0))))
+		j.Resource, name, r.Stored.Name, j.saved.Location, sender.Host, prose.Bytes(uint64(r.Stored.Read)), prose.Bytes(uint64(max(r.Stored.Changed, 0))))
 	if r.Stored.Warning != "" {
 		j.warn("%s.", r.Stored.Warning)
 	}
-	j.home.ID = r.Stored.FolderID
-	j.spreadHome()
+	j.saved.ID = r.Stored.FolderID
+	j.spreadDestination()
 	return nil
 }
 
@@ -44,8 +44,8 @@ func (j *Job) planSnapshot(name string) (sender *node, primaries []*node, err er
 	if err := j.begin(); err != nil {
 		return nil, nil, err
 	}
-	if scheduled := j.find(func(n *node) bool { return n.IsRepeated && n.Home != nil }); scheduled != nil && j.Place != nil && scheduled.Home.Place != j.Place.String() {
-		return nil, nil, fmt.Errorf("the snapshots of %s are stored at the destination of its repeated backup, %s. Leave out --to", j.Resource, scheduled.Home.Place)
+	if scheduled := j.find(func(n *node) bool { return n.IsRepeated && n.Saved != nil }); scheduled != nil && j.Destination != nil && scheduled.Saved.Location != j.Destination.String() {
+		return nil, nil, fmt.Errorf("the snapshots of %s are stored at the destination of its repeated backup, %s. Leave out --to", j.Resource, scheduled.Saved.Location)
 	}
 	if j.Anew && j.find(func(n *node) bool { return n.IsRepeated }) != nil {
 		return nil, nil, fmt.Errorf("the destination belongs to the repeated backup. Add --anew to 'urbdadm backup %s --every' instead", j.Resource)
@@ -62,16 +62,16 @@ func (j *Job) planSnapshot(name string) (sender *node, primaries []*node, err er
 
 // spreadDestination saves the destination on all nodes, unless a schedule names it. A node that is missed now gets it
 // with a later snapshot, and meanwhile asks its peers.
-func (j *Job) spreadHome() {
+func (j *Job) spreadDestination() {
 	if j.find(func(n *node) bool { return n.IsRepeated }) != nil {
 		return
 	}
-	if before := j.nodes[0].Home; before != nil && before.Place != j.home.Place {
-		fmt.Fprintf(j.Out, "From now on the name %s stands for that destination. The earlier snapshots stay in %s.\n", j.Resource, before.Place)
+	if before := j.nodes[0].Saved; before != nil && before.Location != j.saved.Location {
+		fmt.Fprintf(j.Out, "From now on the name %s stands for that destination. The earlier snapshots stay in %s.\n", j.Resource, before.Location)
 	}
-	if before := j.nodes[0].Home; j.home.Keys != nil && (before == nil || before.Place != j.home.Place) {
-		fmt.Fprintf(j.Out, "All nodes keep the password and the keys in %s. Keep a copy elsewhere: a lost password is a lost backup.\n", farcopy.HomeDir)
-		if host := j.home.Keys.Host; host != "" {
+	if before := j.nodes[0].Saved; j.saved.Keys != nil && (before == nil || before.Location != j.saved.Location) {
+		fmt.Fprintf(j.Out, "All nodes keep the password and the keys in %s. Keep a copy elsewhere: a lost password is a lost backup.\n", farcopy.DestinationDir)
+		if host := j.saved.Keys.Host; host != "" {
 			fmt.Fprintf(j.Out, "The repository is on %s. The other nodes reach it through SFTP.\n", host)
 		}
 	}
@@ -94,31 +94,31 @@ func (j *Job) Spread(staying []string) error {
 		}
 		n := &node{Session: session}
 		j.nodes = append(j.nodes, n)
-		r, err := j.ask(n, request{Do: stepLook})
-		if n.standing = r.Standing; err != nil {
+		r, err := j.ask(n, request{Do: stepStatus})
+		if n.status = r.Status; err != nil {
 			return err
 		}
 	}
-	if j.home, j.isRepeated = j.knownHome(j.nodes[0]); j.home == nil || j.isRepeated {
+	if j.saved, j.isRepeated = j.knownDestination(j.nodes[0]); j.saved == nil || j.isRepeated {
 		return nil
 	}
 	for _, n := range j.nodes {
-		if n.Home != nil || !slices.Contains(staying, n.Host) {
+		if n.Saved != nil || !slices.Contains(staying, n.Host) {
 			continue
 		}
 		if err := j.do(n, stepRemember, ""); err != nil {
 			return fmt.Errorf("the destination of the snapshots cannot be carried along: %w", err)
 		}
-		fmt.Fprintf(j.Out, "%s now knows the destination of the snapshots, %s.\n", n.Host, j.home.Place)
+		fmt.Fprintf(j.Out, "%s now knows the destination of the snapshots, %s.\n", n.Host, j.saved.Location)
 	}
 	return nil
 }
 
 // List returns the backups of the destination that are snapshots.
-func (j *Job) List() ([]model.State, error) {
+func (j *Job) List() ([]model.Backup, error) {
 	defer j.close()
 	err := j.begin()
-	return slices.DeleteFunc(j.listing.States, func(s model.State) bool { return len(s.Snapshots()) == 0 }), err
+	return slices.DeleteFunc(j.listing.Backups, func(s model.Backup) bool { return len(s.Snapshots()) == 0 }), err
 }
 
 // Delete unpins a snapshot, so that the retention policy may delete its backup.
@@ -127,9 +127,9 @@ func (j *Job) Delete(name string) error {
 	if err := j.begin(); err != nil {
 		return remote.Unchanged(err)
 	}
-	s, err := model.Choose(j.listing.States, name)
+	s, err := model.Choose(j.listing.Backups, name)
 	if err != nil || !slices.Contains(s.Snapshots(), name) {
-		return fmt.Errorf("%s has no snapshot %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", j.Resource, name, j.home.Place)
+		return fmt.Errorf("%s has no snapshot %.128q in %s. 'urbdadm snapshot %[1]s --list' shows the names", j.Resource, name, j.saved.Location)
 	}
 	if j.find(func(n *node) bool { return n.Restoring == s.Name() }) != nil {
 		return fmt.Errorf("a rollback or a restore to the snapshot %s has not ended. Repeat that first, or roll back to another snapshot", name)

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/gossip"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -23,14 +23,14 @@ var recordFile = stored.Kind{}
 // IsNoted reports whether the file of a resource that is down tells of an unfinished restore, or cannot be used.
 func IsNoted(varLib, resource string) bool {
 	var file record
-	err := recordFile.Read(kept.Restore.Path(varLib, resource), &file)
+	err := recordFile.Read(statefile.Restore.Path(varLib, resource), &file)
 	return stored.IsRefused(err) || file.Restore.IsUnfinished()
 }
 
 // StampOf returns the stamp of a volume's disk if the resource's file tells of an unfinished restore, and otherwise 0.
 func StampOf(varLib, resource string, volume uint32) uint64 {
 	var file record
-	if recordFile.Read(kept.Restore.Path(varLib, resource), &file) != nil || !file.Restore.IsUnfinished() {
+	if recordFile.Read(statefile.Restore.Path(varLib, resource), &file) != nil || !file.Restore.IsUnfinished() {
 		return 0 // A file that cannot be used counts for any disk.
 	}
 	return file.Stamps[volume]
@@ -44,7 +44,7 @@ type Path struct {
 
 var pathFile = stored.Kind{Next: "Remove it, and name the backup with --state if you repeat the restore", IsIndented: true}
 
-func pathsDir(varLib string) string { return kept.PathRestores.Path(varLib) }
+func pathsDir(varLib string) string { return statefile.PathRestores.Path(varLib) }
 
 // Key stands for a target in the names of files and holders.
 func Key(target string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(target))) }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/gossip"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -43,8 +43,8 @@ type Peer struct {
 	Name string
 	// Vouches means that this node cannot continue with older data than the peer has, so it may believe the peer that a
 	// restore has ended.
-	Vouches bool
-	IsDeaf  bool // The peer accepts no notes, like kernel DRBD.
+	Vouches       bool
+	IsUnsupported bool // The peer accepts no notes, like kernel DRBD.
 }
 
 // Note is the message that a manager sends to a peer.
@@ -58,9 +58,9 @@ type Note struct {
 
 const (
 	// unknownTurn marks the record that stands in for an unreadable file. It is lower than any other turn.
-	doubtTurn = -1
-	// loadPatience is how long a question waits for the file, whose file system may hang.
-	loadPatience = 2 * time.Second
+	unknownTurn = -1
+	// loadTimeout is how long a question waits for the file, whose file system may hang.
+	loadTimeout = 2 * time.Second
 	// storeTimeout is how long a write of the record may take before it counts as failed.
 	storeTimeout = 10 * time.Second
 	// admission is how long the command has to connect to the sockets. It ends the admission itself, unless it dies.
@@ -68,12 +68,12 @@ const (
 )
 
 // Manager stores the record of one resource on one node, and exchanges it with the peers.
-type Keeper struct {
-	*gossip.Keeper[Note, *Note] // A peer has the last note that it was sent.
-	res                         Resource
-	stores                      bool
-	log                         zerolog.Logger
-	loadedBy                    time.Time // No question waits for longer.
+type Manager struct {
+	*gossip.Manager[Note, *Note] // A peer has the last note that it was sent.
+	res                          Resource
+	stores                       bool
+	log                          zerolog.Logger
+	loadedBy                     time.Time // No question waits for longer.
 
 	file record // What the file has. It belongs to load, and then to step.
 
@@ -88,25 +88,25 @@ type Keeper struct {
 	isLate      bool // A peer's first note has told of the unfinished restore, so the command has not waited for this node.
 }
 
-// NewKeeper returns a manager that does nothing until Run is called.
-func NewKeeper(res Resource, home *kept.Home, log zerolog.Logger) *Keeper {
-	k := &Keeper{res: res, stores: home.Stores(), log: log, loadedBy: time.Now().Add(loadPatience), told: map[uint8]Note{}}
-	k.Keeper = gossip.New[Note, *Note](gossip.Record[Note]{Name: "the record of a restore", Home: home, Row: kept.Restore,
+// NewManager returns a manager that does nothing until Run is called.
+func NewManager(res Resource, home *statefile.Home, log zerolog.Logger) *Manager {
+	k := &Manager{res: res, stores: home.Stores(), log: log, loadedBy: time.Now().Add(loadTimeout), told: map[uint8]Note{}}
+	k.Manager = gossip.New[Note, *Note](gossip.Record[Note]{Name: "the record of a restore", Home: home, Row: statefile.Restore,
 		Log: log, Lock: &k.mu, Send: res.Send, Load: k.load, Step: k.step})
 	return k
 }
 
 // Regreet tells the manager that a connection has come or gone, so that notes may have been lost.
-func (k *Keeper) Regreet() {
+func (k *Manager) Regreet() {
 	k.mu.Lock()
 	clear(k.told)
 	k.mu.Unlock()
-	k.Keeper.Regreet()
+	k.Manager.Regreet()
 }
 
 // Take takes a peer's note. It does not block.
-func (k *Keeper) Take(from uint8, n Note) {
-	n.Restore.Doubt = ""
+func (k *Manager) Take(from uint8, n Note) {
+	n.Restore.WhyUnknown = ""
 	k.mu.Lock()
 	_, hasTold := k.told[from]
 	k.told[from] = n
@@ -121,7 +121,7 @@ func (k *Keeper) Take(from uint8, n Note) {
 
 // newer returns the version that counts. Of two with the same turn, that is the one which trusts fewer volumes.
 func newer(a, b control.Restore) control.Restore {
-	if cmp.Or(cmp.Compare(b.Turn, a.Turn), cmp.Compare(len(b.Volumes), len(a.Volumes)), cmp.Compare(b.State, a.State)) > 0 {
+	if cmp.Or(cmp.Compare(b.Version, a.Version), cmp.Compare(len(b.Volumes), len(a.Volumes)), cmp.Compare(b.Backup, a.Backup)) > 0 {
 		return b
 	}
 	return a
@@ -129,12 +129,12 @@ func newer(a, b control.Restore) control.Restore {
 
 // isSameVersion compares all that newer goes by.
 func isSameVersion(a, b control.Restore) bool {
-	return a.Turn == b.Turn && slices.Equal(a.Volumes, b.Volumes) && a.State == b.State
+	return a.Version == b.Version && slices.Equal(a.Volumes, b.Volumes) && a.Backup == b.Backup
 }
 
-// Current returns the record of the data on these disks. A file system that hangs stops no volume, so after loadPatience
+// Current returns the record of the data on these disks. A file system that hangs stops no volume, so after loadTimeout
 // the answer does without the file.
-func (k *Keeper) Current(stamps gossip.Stamps) control.Restore {
+func (k *Manager) Current(stamps gossip.Stamps) control.Restore {
 	select {
 	case <-k.Loaded():
 	case <-time.After(time.Until(k.loadedBy)):
@@ -146,12 +146,12 @@ func (k *Keeper) Current(stamps gossip.Stamps) control.Restore {
 }
 
 // unshelve applies the shelved record if it is for these disks. An unreadable file may be for any disk.
-func (k *Keeper) unshelve(stamps gossip.Stamps) {
+func (k *Manager) unshelve(stamps gossip.Stamps) {
 	switch s := k.shelved; {
 	case s == nil:
 		return
-	case s.Restore.Doubt != "" && len(stamps) > 0:
-		if k.known.Turn == 0 {
+	case s.Restore.WhyUnknown != "" && len(stamps) > 0:
+		if k.known.Version == 0 {
 			k.known = s.Restore
 		}
 	case s.Stamps.Overlap(stamps):
@@ -163,21 +163,21 @@ func (k *Keeper) unshelve(stamps gossip.Stamps) {
 }
 
 // Facts returns the record, and how far it has spread.
-func (k *Keeper) Facts(view View) control.RestoreFacts {
+func (k *Manager) Facts(view View) control.RestoreFacts {
 	f := control.RestoreFacts{Restore: k.Current(view.Stamps), PeerErrors: map[string]string{}}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if f.IsStored = k.storedTurn == f.Turn; f.IsStored && k.storeError != nil {
+	if f.IsStored = k.storedTurn == f.Version; f.IsStored && k.storeError != nil {
 		f.IsStored, f.StoreError = false, fmt.Sprintf("%.400v", k.storeError)
 	}
 	for _, p := range view.Peers {
 		n := k.told[p.Node]
-		if p.IsDeaf {
+		if p.IsUnsupported {
 			f.Silent = append(f.Silent, p.Name)
-		} else if n.Heard < f.Turn {
+		} else if n.Heard < f.Version {
 			f.Awaited = append(f.Awaited, p.Name)
 		}
-		if n.StoreError != "" && n.Restore.Turn >= f.Turn {
+		if n.StoreError != "" && n.Restore.Version >= f.Version {
 			f.PeerErrors[p.Name] = fmt.Sprintf("%.60s", n.StoreError)
 		}
 	}
@@ -185,7 +185,7 @@ func (k *Keeper) Facts(view View) control.RestoreFacts {
 }
 
 // Set makes next the version that follows the one whose turn it has.
-func (k *Keeper) Set(view View, next control.Restore) error {
+func (k *Manager) Set(view View, next control.Restore) error {
 	k.Current(view.Stamps)
 	defer k.Wake()
 	k.mu.Lock()
@@ -193,17 +193,17 @@ func (k *Keeper) Set(view View, next control.Restore) error {
 	switch {
 	case !view.IsPrimary && !next.IsUnfinished():
 		return fmt.Errorf("this node is not the Primary of %s. Run the command there, or run 'urbdadm primary %[1]s' first", view.Name)
-	case next.Turn != k.known.Turn:
+	case next.Version != k.known.Version:
 		return fmt.Errorf("another restore of %s has begun or ended meanwhile. 'urbdadm health %[1]s' tells of it", view.Name)
 	}
 	// The clock orders the restores of nodes that have not heard of each other's.
-	next.Turn, next.Doubt = max(next.Turn+1, time.Now().Unix()), ""
+	next.Version, next.WhyUnknown = max(next.Version+1, time.Now().Unix()), ""
 	k.known, k.stamps = next, view.Stamps
 	return nil
 }
 
 // Admit lets clients in although a restore is unfinished, or ends that.
-func (k *Keeper) Admit(admits bool) {
+func (k *Manager) Admit(admits bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.admitsUntil = (time.Time{}); admits {
@@ -212,16 +212,16 @@ func (k *Keeper) Admit(admits bool) {
 }
 
 // IsAdmitting reports whether the command that restores is about to connect.
-func (k *Keeper) IsAdmitting() bool {
+func (k *Manager) IsAdmitting() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return time.Now().Before(k.admitsUntil)
 }
 
-func (k *Keeper) load(read func(into any) error) {
+func (k *Manager) load(read func(into any) error) {
 	err := read(&k.file)
 	if stored.IsRefused(err) {
-		k.file = record{Restore: control.Restore{Turn: doubtTurn, Doubt: fmt.Sprintf("it is not known whether a restore is unfinished, because %.400v", err)}}
+		k.file = record{Restore: control.Restore{Version: unknownTurn, WhyUnknown: fmt.Sprintf("it is not known whether a restore is unfinished, because %.400v", err)}}
 	} else if err != nil { // There is no file, or no folder in which one could have been stored.
 		if !errors.Is(err, fs.ErrNotExist) {
 			k.log.Debug().Err(err).Msg("no record of a restore was read")
@@ -234,7 +234,7 @@ func (k *Keeper) load(read func(into any) error) {
 }
 
 // step takes what the peers have told, stores it, and only then answers.
-func (k *Keeper) step(ctx context.Context) {
+func (k *Manager) step(ctx context.Context) {
 	select {
 	case <-k.Loaded():
 	default:
@@ -250,13 +250,13 @@ func (k *Keeper) step(ctx context.Context) {
 		return
 	}
 	k.mu.Lock()
-	k.storedTurn, k.storeError = known.Turn, err
+	k.storedTurn, k.storeError = known.Version, err
 	k.mu.Unlock()
 	k.withhold(ctx, view, known, err == nil)
 	for _, p := range view.Peers {
 		answer := Note{Restore: known}
 		if err == nil {
-			answer.Heard = told[p.Node].Restore.Turn
+			answer.Heard = told[p.Node].Restore.Version
 		} else {
 			answer.StoreError = briefly(err)
 		}
@@ -265,7 +265,7 @@ func (k *Keeper) step(ctx context.Context) {
 }
 
 // withhold applies the rule "no record, no good data".
-func (k *Keeper) withhold(ctx context.Context, view View, known control.Restore, isStored bool) {
+func (k *Manager) withhold(ctx context.Context, view View, known control.Restore, isStored bool) {
 	isNoted := func(volume int) bool {
 		return isStored || k.file.Stamps.Overlap(view.Stamps) && k.file.Restore.Has(volume)
 	}
@@ -285,12 +285,12 @@ func briefly(err error) string {
 }
 
 // merge combines the file and the peers' notes into the record that counts, by the rules in the package comment.
-func (k *Keeper) merge(view View, told map[uint8]Note) control.Restore {
+func (k *Manager) merge(view View, told map[uint8]Note) control.Restore {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.unshelve(view.Stamps)
 	if len(view.Peers) == 0 && !view.IsPrimary && !k.stamps.Overlap(view.Stamps) {
-		if len(k.stamps) > 0 && k.known.Turn != 0 {
+		if len(k.stamps) > 0 && k.known.Version != 0 {
 			k.shelved = &record{k.stamps, k.known}
 		}
 		k.known = control.Restore{}
@@ -305,12 +305,12 @@ func (k *Keeper) merge(view View, told map[uint8]Note) control.Restore {
 	return k.known
 }
 
-func (k *Keeper) store(ctx context.Context, view View, known control.Restore) error {
+func (k *Manager) store(ctx context.Context, view View, known control.Restore) error {
 	k.mu.Lock()
-	isFileNeeded := k.shelved != nil && known.Turn == 0 // Its disks may yet be attached.
+	isFileNeeded := k.shelved != nil && known.Version == 0 // Its disks may yet be attached.
 	k.mu.Unlock()
-	isSame := isSameVersion(k.file.Restore, known) && (known.Turn == 0 || maps.Equal(k.file.Stamps, view.Stamps))
-	if !k.stores || len(view.Stamps) == 0 || known.Doubt != "" || isFileNeeded || isSame {
+	isSame := isSameVersion(k.file.Restore, known) && (known.Version == 0 || maps.Equal(k.file.Stamps, view.Stamps))
+	if !k.stores || len(view.Stamps) == 0 || known.WhyUnknown != "" || isFileNeeded || isSame {
 		return nil
 	}
 	next := record{view.Stamps, known}

@@ -10,20 +10,20 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/gossip"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
 
 // node is a manager whose steps the test takes.
 type node struct {
-	*Keeper
+	*Manager
 	t     *testing.T
 	id    uint8
 	dir   string
 	view  View
 	peers map[uint8]*node
 	steps chan struct{} // A step waits for it before it sees the view.
-	home  *kept.Home
+	home  *statefile.Home
 	stop  func()
 }
 
@@ -38,8 +38,8 @@ func (n *node) boot() {
 	if n.stop != nil {
 		n.stop()
 	}
-	n.home = kept.NewHome(kept.Roots{kept.VarLib: n.dir}, n.view.Name)
-	n.Keeper, n.peers, n.view.Peers, n.view.IsPrimary = NewKeeper(n, n.home, zerolog.Nop()), map[uint8]*node{}, nil, false
+	n.home = statefile.NewHome(statefile.Roots{statefile.VarLib: n.dir}, n.view.Name)
+	n.Manager, n.peers, n.view.Peers, n.view.IsPrimary = NewManager(n, n.home, zerolog.Nop()), map[uint8]*node{}, nil, false
 	ctx, cancel := context.WithCancel(context.Background())
 	n.steps, n.stop = make(chan struct{}), func() {
 		cancel()
@@ -101,7 +101,7 @@ func settle(nodes ...*node) {
 func (n *node) set(volumes ...int) {
 	n.t.Helper()
 	n.view.IsPrimary = true
-	if err := n.Set(n.view, control.Restore{Turn: n.Current(n.view.Stamps).Turn, Volumes: volumes, State: "s"}); err != nil {
+	if err := n.Set(n.view, control.Restore{Version: n.Current(n.view.Stamps).Version, Volumes: volumes, Backup: "s"}); err != nil {
 		n.t.Fatal(err)
 	}
 }
@@ -128,7 +128,7 @@ func restoringPair(t *testing.T) (a, b *node) {
 	return a, b
 }
 
-func TestKeeper_ANodeThatWasCutOffHasToCatchUp(t *testing.T) {
+func TestManager_ANodeThatWasCutOffHasToCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := restoringPair(t)
 		cut(a, b)
@@ -145,7 +145,7 @@ func TestKeeper_ANodeThatWasCutOffHasToCatchUp(t *testing.T) {
 	})
 }
 
-func TestKeeper_TheRecordBelongsToTheData(t *testing.T) {
+func TestManager_TheRecordBelongsToTheData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := restoringPair(t)
 		cut(a, b)
@@ -172,13 +172,13 @@ func TestKeeper_TheRecordBelongsToTheData(t *testing.T) {
 	})
 }
 
-func TestKeeper_ADamagedFileCountsAsUnfinished(t *testing.T) {
+func TestManager_ADamagedFileCountsAsUnfinished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := restoringPair(t)
 		a.set()
 		settle(a, b)
 		cut(a, b)
-		path := kept.Restore.Path(b.dir, "r0")
+		path := statefile.Restore.Path(b.dir, "r0")
 		if err := os.WriteFile(path, []byte("{"), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -193,8 +193,8 @@ func TestKeeper_ADamagedFileCountsAsUnfinished(t *testing.T) {
 }
 
 func TestTheFileIsNotTrustedBlindly(t *testing.T) {
-	path := kept.Restore.Path(t.TempDir(), "r0")
-	if err := recordFile.Write(path, record{gossip.Stamps{0: 2}, control.Restore{Turn: 1800000000, State: "s"}}); err != nil {
+	path := statefile.Restore.Path(t.TempDir(), "r0")
+	if err := recordFile.Write(path, record{gossip.Stamps{0: 2}, control.Restore{Version: 1800000000, Backup: "s"}}); err != nil {
 		t.Fatal(err)
 	}
 	storedtest.Damage(t, path, func() (r record, err error) {
@@ -205,7 +205,7 @@ func TestTheFileIsNotTrustedBlindly(t *testing.T) {
 
 func TestPath_IsNotTrustedBlindly(t *testing.T) {
 	dir := t.TempDir()
-	if err := (Path{"/dev/sdz", control.Restore{Volumes: []int{0}, State: "s"}}).Write(dir); err != nil {
+	if err := (Path{"/dev/sdz", control.Restore{Volumes: []int{0}, Backup: "s"}}).Write(dir); err != nil {
 		t.Fatal(err)
 	}
 	storedtest.Damage(t, pathOf(dir, "/dev/sdz"), func() (control.Restore, error) { return ReadPath(dir, "/dev/sdz") })

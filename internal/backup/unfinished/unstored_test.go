@@ -10,12 +10,12 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/gossip"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // breakFolder makes each write of the node's record fail, also for root, until repair is called.
 func (n *node) breakFolder() (repair func()) {
-	folder := filepath.Dir(kept.Restore.Path(n.dir, n.view.Name))
+	folder := filepath.Dir(statefile.Restore.Path(n.dir, n.view.Name))
 	if err := os.WriteFile(folder, nil, 0o644); err != nil {
 		n.t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func (n *node) breakFolder() (repair func()) {
 
 func isConfirmed(f control.RestoreFacts) bool { return f.IsStored && len(f.Awaited) == 0 }
 
-func TestKeeper_ConfirmsOnlyWhatItHasStored(t *testing.T) {
+func TestManager_ConfirmsOnlyWhatItHasStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newNode(t, 0, gossip.Stamps{0: 1}), newNode(t, 1, gossip.Stamps{0: 2})
 		connect(a, b, true)
@@ -57,10 +57,10 @@ func TestKeeper_ConfirmsOnlyWhatItHasStored(t *testing.T) {
 	})
 }
 
-func TestKeeper_WaitsForAPeerWhoseFolderHangs(t *testing.T) {
+func TestManager_WaitsForAPeerWhoseFolderHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newNode(t, 0, gossip.Stamps{0: 1})
-		a.view.Peers = []Peer{{Node: 1, Name: "hanging"}, {Node: 2, Name: "kernel", IsDeaf: true}}
+		a.view.Peers = []Peer{{Node: 1, Name: "hanging"}, {Node: 2, Name: "kernel", IsUnsupported: true}}
 		a.set(0)
 		if f := a.Facts(a.view); !slices.Equal(f.Awaited, []string{"hanging"}) || !slices.Equal(f.Silent, []string{"kernel"}) {
 			t.Fatalf("no peer has spoken, and the facts are %+v", f)
@@ -68,7 +68,7 @@ func TestKeeper_WaitsForAPeerWhoseFolderHangs(t *testing.T) {
 	})
 }
 
-func TestKeeper_StoresAnotherVersionOfTheSameTurn(t *testing.T) {
+func TestManager_StoresAnotherVersionOfTheSameTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newNode(t, 0, gossip.Stamps{0: 1}), newNode(t, 1, gossip.Stamps{0: 2})
 		a.set(0)

@@ -120,11 +120,11 @@ func (c command) backup() int {
 	context.AfterFunc(ctx, stop) // A second signal ends the program at once, which harms no backup.
 	switch mode {
 	case "list":
-		err = c.listStates(ctx, o)
+		err = c.listBackups(ctx, o)
 	case "check":
-		err = c.checkState(ctx, o)
+		err = c.checkBackup(ctx, o)
 	case "pin", "unpin":
-		err = c.pinState(ctx, o, mode)
+		err = c.pinBackup(ctx, o, mode)
 	case "prune":
 		err = c.pruneFolder(ctx, o)
 	case "repair":
@@ -151,11 +151,11 @@ func (c command) backupOptions(mode string) (o backup.Options, err error) {
 	isKnown := true
 	switch {
 	case len(words) == 2:
-		o.Place, err = backup.ParsePlace(words[1])
+		o.Destination, err = backup.ParseDestination(words[1])
 	case needsResource:
-		o.Place, isKnown, err = backup.PlaceOf(o.Resource)
+		o.Destination, isKnown, err = backup.DestinationOf(o.Resource)
 	default:
-		o.Place, err = backup.FindPlace(words[0])
+		o.Destination, err = backup.FindDestination(words[0])
 	}
 	if !isKnown {
 		return o, incomplete
@@ -163,11 +163,11 @@ func (c command) backupOptions(mode string) (o backup.Options, err error) {
 		return o, err
 	}
 	if mode != "unit" { // A unit reads the keys for each run of restic, and reports it if they are missing.
-		if o.Place, err = o.Place.WithKeys(c.KeyFiles()); err != nil {
+		if o.Destination, err = o.Destination.WithKeys(c.KeyFiles()); err != nil {
 			return o, err
 		}
 	}
-	if o.Keep, err = c.keepOptions(); err != nil {
+	if o.Retention, err = c.retentionOptions(); err != nil {
 		return o, err
 	}
 	if o.Scratch, o.ScratchLimit, err = c.scratch(); err != nil {
@@ -189,9 +189,9 @@ func (c command) scratch() (folder string, limit int64, err error) {
 	return c.First("scratch"), limit, nil
 }
 
-// keepOptions returns nil if the folder's retention policy is to stay.
-func (c command) keepOptions() (*backup.Keep, error) {
-	var k backup.Keep
+// retentionOptions returns nil if the folder's retention policy is to stay.
+func (c command) retentionOptions() (*backup.Retention, error) {
+	var k backup.Retention
 	counts := map[string]*int{"keep-last": &k.Last, "keep-minutely": &k.Minutely, "keep-hourly": &k.Hourly,
 		"keep-daily": &k.Daily, "keep-weekly": &k.Weekly, "keep-monthly": &k.Monthly}
 	isGiven := false
@@ -218,20 +218,20 @@ func (c command) backUp(ctx context.Context, o backup.Options) error {
 	} else if control.FindResource(running, o.Resource) == nil {
 		return fmt.Errorf("%w: %s is not up here. 'urbdadm status' lists the resources that are", backup.ErrNotFit, o.Resource)
 	}
-	if o.Keep != nil {
-		l, err := o.Place.Look(ctx, c.Err)
+	if o.Retention != nil {
+		l, err := o.Destination.ListOrEmpty(ctx, c.Err)
 		if err == nil && !o.Force {
 			err = checkOwnerOfAll(o, l)
 		}
 		if err == nil {
-			err = c.confirmRule(l, *o.Keep, time.Now())
+			err = c.confirmRetention(l, *o.Retention, time.Now())
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if c.DryRun {
-		fmt.Fprintf(c.Out, "%s would be backed up to %s.\n", o.Resource, o.Place)
+		fmt.Fprintf(c.Out, "%s would be backed up to %s.\n", o.Resource, o.Destination)
 		return nil
 	}
 	o.Attachments = c.attachments(o.Resource, func(text string) { terminal.Labelled(c.Err, "warning", text) })
@@ -273,7 +273,7 @@ func (c command) backupNode() int {
 		return c.UsageError(fmt.Errorf("this command is for urbdadm to run through ssh. Run '%s backup' on a node", c.Program))
 	}
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP) // The folder is put in order also when the sender has gone.
-	if backuplink.Serve(withDeadlines(os.Stdin), withDeadlines(os.Stdout), base, backuplink.Patience) != nil {
+	if backuplink.Serve(withDeadlines(os.Stdin), withDeadlines(os.Stdout), base, backuplink.Timeout) != nil {
 		return verb.ExitFailed // The sender prints the error.
 	}
 	return 0

@@ -51,7 +51,7 @@ func (c command) repeatBackup() int {
 	}
 	j := &repeater.Job{Resource: t.Res.Name, Hosts: slices.DeleteFunc(hosts, func(host string) bool { return isLeftOut[host] }),
 		Diskless: diskless, Keys: keys, Anew: c.Has("anew"), Yes: c.Has("yes"), DryRun: c.DryRun, In: c.In, Out: c.Out, Err: c.Err}
-	j.Keep, _ = c.keepOptions() // wantedSchedule has read them.
+	j.Retention, _ = c.retentionOptions() // wantedSchedule has read them.
 	switch {
 	case !slices.ContainsFunc(j.Hosts, func(host string) bool { return want == nil || !slices.Contains(diskless, host) }):
 		return c.UsageError(errors.New("--without names all nodes with disks: leave it out for those that are up"))
@@ -79,15 +79,15 @@ func (c command) wantedSchedule() (*farcopy.Schedule, *farcopy.Keys, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	s.Folder, s.IsRestic = o.Place.String(), o.Place.Restic != ""
+	s.Folder, s.IsRestic = o.Destination.String(), o.Destination.Restic != ""
 	switch texts := s.Folder + o.Scratch; {
-	case o.Place.IsLocalFolder() && !filepath.IsAbs(o.Place.Path), o.Scratch != "" && !filepath.IsAbs(o.Scratch):
+	case o.Destination.IsLocalFolder() && !filepath.IsAbs(o.Destination.Path), o.Scratch != "" && !filepath.IsAbs(o.Scratch):
 		return nil, nil, errors.New("a unit has no working folder: give each folder on the nodes with its whole path")
 	case !utf8.ValidString(texts) || strings.ContainsFunc(texts, unicode.IsControl):
 		return nil, nil, errors.New("the schedule cannot hold the name of that folder: choose one in UTF-8 and without control characters")
 	}
 	s.Seconds, err = farcopy.ParsePeriod(c.First("every"))
-	return s, o.Place.Keys, err
+	return s, o.Destination.Keys, err
 }
 
 func (c command) repeater() int {
@@ -98,7 +98,7 @@ func (c command) repeater() int {
 	if err := service.CheckName(name); err != nil {
 		return c.UsageError(err)
 	}
-	b := farcopy.Look(name)
+	b := farcopy.Read(name)
 	if b == nil {
 		return c.UsageError(fmt.Errorf("%s is missing. Run 'urbdadm backup' with --every to set the backup up", farcopy.Path(name)))
 	} else if b.Unreadable != nil {

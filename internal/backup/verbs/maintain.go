@@ -15,13 +15,13 @@ import (
 
 // This file has the modes of the verb backup that maintain a destination, and make no new backup.
 
-// confirmRule names the backups that a new retention policy would remove, and asks. next is as for model.Listing.Removes.
-func (c command) confirmRule(l model.Listing, rule backup.Keep, next time.Time) error {
-	lost := l.Removes(rule, next)
+// confirmRetention names the backups that a new retention policy would remove, and asks. next is as for model.Listing.Removes.
+func (c command) confirmRetention(l model.Listing, retention backup.Retention, next time.Time) error {
+	lost := l.Removes(retention, next)
 	if len(lost) == 0 {
 		return nil
 	}
-	fmt.Fprintf(c.Out, "The options replace the entire retention policy.\n  So far:      %v\n  From now on: %v\nThat removes these backups:\n", l.Keep, rule)
+	fmt.Fprintf(c.Out, "The options replace the entire retention policy.\n  So far:      %v\n  From now on: %v\nThat removes these backups:\n", l.Retention, retention)
 	for _, s := range lost {
 		fmt.Fprintf(c.Out, "  %s\n", s.Name())
 	}
@@ -31,33 +31,33 @@ func (c command) confirmRule(l model.Listing, rule backup.Keep, next time.Time) 
 	return errors.New("the new retention policy was not confirmed, and nothing was changed. Give all options that the policy is to have, or answer 'yes', or add --yes in a script")
 }
 
-func (c command) pinState(ctx context.Context, o backup.Options, mode string) error {
+func (c command) pinBackup(ctx context.Context, o backup.Options, mode string) error {
 	l, err := c.listOwn(ctx, o)
 	if err != nil {
 		return err
 	}
-	s, err := model.Choose(l.States, c.First(mode))
+	s, err := model.Choose(l.Backups, c.First(mode))
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s: %w", o.Place, err)
+		return fmt.Errorf("%s: %w", o.Destination, err)
 	case c.DryRun:
 		fmt.Fprintf(c.Out, "The backup %s would be %sned.\n", s.Name(), mode)
 		return nil
 	case mode == "pin":
-		if _, err = o.Place.Hold(ctx, s.Name(), model.Pin, c.Err); err == nil {
-			fmt.Fprintf(c.Out, "The backup %s is pinned, and stays until 'urbdadm backup --unpin %d %s'.\n", s.Name(), s.Number, o.Place)
+		if _, err = o.Destination.Pin(ctx, s.Name(), model.UserPin, c.Err); err == nil {
+			fmt.Fprintf(c.Out, "The backup %s is pinned, and stays until 'urbdadm backup --unpin %d %s'.\n", s.Name(), s.Number, o.Destination)
 		}
 		return err
 	}
 	// The pin of a restore is removed only if the backup has no pin of the user. A snapshot is deleted by its own
 	// command.
-	ending := slices.DeleteFunc(slices.Clone(s.Holds), func(h string) bool { _, isSnapshot := model.SnapshotOf(h); return isSnapshot })
+	ending := slices.DeleteFunc(slices.Clone(s.Pins), func(h string) bool { _, isSnapshot := model.SnapshotOf(h); return isSnapshot })
 	var staying []string
-	if slices.Contains(ending, model.Pin) {
-		ending, staying = []string{model.Pin}, slices.DeleteFunc(ending, func(h string) bool { return h == model.Pin })
+	if slices.Contains(ending, model.UserPin) {
+		ending, staying = []string{model.UserPin}, slices.DeleteFunc(ending, func(h string) bool { return h == model.UserPin })
 	}
 	for _, holder := range ending {
-		if err := o.Place.Release(ctx, s.Name(), holder, c.Err); err != nil {
+		if err := o.Destination.Unpin(ctx, s.Name(), holder, c.Err); err != nil {
 			return err
 		}
 	}
@@ -76,35 +76,35 @@ func (c command) pinState(ctx context.Context, o backup.Options, mode string) er
 
 func (c command) pruneFolder(ctx context.Context, o backup.Options) error {
 	l, err := c.listOwn(ctx, o)
-	if err == nil && o.Keep != nil {
-		err = c.confirmRule(l, *o.Keep, time.Time{})
+	if err == nil && o.Retention != nil {
+		err = c.confirmRetention(l, *o.Retention, time.Time{})
 	}
 	if err != nil {
 		return err
 	}
 	if c.DryRun {
-		fmt.Fprintf(c.Out, "%s would be pruned.\n", o.Place)
+		fmt.Fprintf(c.Out, "%s would be pruned.\n", o.Destination)
 		return nil
 	}
-	if l, err = o.Place.Tend(ctx, backup.Care{Keep: o.Keep, Frees: true}, c.Err); err != nil {
+	if l, err = o.Destination.Maintain(ctx, backup.Maintenance{Retention: o.Retention, FreeSpace: true}, c.Err); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s is pruned. Backups in the %s: %d.\n", o.Place, o.Place.Kind(), len(l.States))
+	fmt.Fprintf(c.Out, "%s is pruned. Backups in the %s: %d.\n", o.Destination, o.Destination.Kind(), len(l.Backups))
 	return nil
 }
 
 func (c command) repairCatalog(ctx context.Context, o backup.Options) error {
 	if c.DryRun {
-		fmt.Fprintf(c.Out, "%s would be repaired, if it is damaged.\n", o.Place)
+		fmt.Fprintf(c.Out, "%s would be repaired, if it is damaged.\n", o.Destination)
 		return nil
 	}
-	out, err := o.Place.Do(ctx, model.Order{Task: model.Repair, Resource: o.Resource}, nil, c.Err)
+	out, err := o.Destination.Do(ctx, model.Operation{Task: model.Repair, Resource: o.Resource}, nil, c.Err)
 	if err != nil {
 		return err
 	}
-	if o.Place.Restic != "" {
-		fmt.Fprintf(c.Out, "restic has read all of %s, and found no error. It takes backups again.\n", o.Place)
-		for _, s := range out.States {
+	if o.Destination.Restic != "" {
+		fmt.Fprintf(c.Out, "restic has read all of %s, and found no error. It takes backups again.\n", o.Destination)
+		for _, s := range out.Backups {
 			if s.Damage != "" {
 				terminal.Labelled(c.Err, "warning", fmt.Sprintf("The backup %s is lost (%s).", s.Name(), notesOn(s)))
 			}
@@ -112,11 +112,11 @@ func (c command) repairCatalog(ctx context.Context, o backup.Options) error {
 		return nil
 	}
 	fmt.Fprintf(c.Out, "The catalog is made again. The old one, and all that belongs to no backup, is in a folder unlisted-* there.\n\n")
-	if err := printStates(c.Out, o.Place, out.Listing); err != nil {
+	if err := printBackups(c.Out, o.Destination, out.Listing); err != nil {
 		return err
 	}
 	fmt.Fprintln(c.Out, "Check that retention policy. The backups that it might remove are pinned. The next backup reads everything.")
-	if last := len(out.States) - 1; last >= 0 && out.States[last].Node == "" {
+	if last := len(out.Backups) - 1; last >= 0 && out.Backups[last].Node == "" {
 		fmt.Fprintln(c.Out, "The newest backup no longer records which volume it is of, so the next one needs --force.")
 	}
 	return nil

@@ -22,15 +22,15 @@ import (
 func bytesOf(n int64) string { return prose.Bytes(uint64(max(n, 0))) }
 
 func (c command) printBackup(o backup.Options, r backup.Result) {
-	fmt.Fprintf(c.Out, "%s: stored the backup %s in %s.\n", o.Resource, r.Name, o.Place)
+	fmt.Fprintf(c.Out, "%s: stored the backup %s in %s.\n", o.Resource, r.Name, o.Destination)
 	text := fmt.Sprintf("Read the changes (%s), stored %s", bytesOf(r.Read), bytesOf(r.Changed))
 	if r.HasReadAll {
 		text = fmt.Sprintf("Read everything (%s), stored %s", bytesOf(r.Read), bytesOf(r.Changed))
 	}
-	if o.Place.Host != "" {
+	if o.Destination.Host != "" {
 		text += ", sent " + bytesOf(r.Sent)
 	}
-	fmt.Fprintf(c.Out, "%s. Backups in the %s: %d.\n", text, o.Place.Kind(), r.Kept)
+	fmt.Fprintf(c.Out, "%s. Backups in the %s: %d.\n", text, o.Destination.Kind(), r.Kept)
 	if r.Warning != "" {
 		terminal.Labelled(c.Err, "warning", r.Warning+".")
 	}
@@ -38,58 +38,58 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 		fmt.Fprintf(c.Out, "The backup %s has writes that these data lack. It is pinned, and stays until 'urbdadm backup --unpin'.\n", r.Pinned)
 	}
 	if r.Healed {
-		fmt.Fprintf(c.Err, "The previous backup was damaged, and this one is intact again. Check the disk of %s.\n", o.Place)
+		fmt.Fprintf(c.Err, "The previous backup was damaged, and this one is intact again. Check the disk of %s.\n", o.Destination)
 	}
 	if len(r.Damaged) > 0 {
-		fmt.Fprintf(c.Err, "These earlier backups are damaged: %s. 'urbdadm backup --list %s' says how.\n", strings.Join(r.Damaged, ", "), o.Place)
+		fmt.Fprintf(c.Err, "These earlier backups are damaged: %s. 'urbdadm backup --list %s' says how.\n", strings.Join(r.Damaged, ", "), o.Destination)
 	}
 }
 
 // checkOwner refuses a backup of another resource than the one that was named, if one was.
-func checkOwner(o backup.Options, s model.State) error {
+func checkOwner(o backup.Options, s model.Backup) error {
 	if o.Resource != "" && !backup.IsNameOf(o.Resource, s.Resource) {
-		return fmt.Errorf("%s: %w: it has the resource %q. Check the name of the folder", o.Place, backup.ErrForeign, s.Resource)
+		return fmt.Errorf("%s: %w: it has the resource %q. Check the name of the folder", o.Destination, backup.ErrForeign, s.Resource)
 	}
 	return nil
 }
 
 func checkOwnerOfAll(o backup.Options, l model.Listing) error {
-	if len(l.States) == 0 {
+	if len(l.Backups) == 0 {
 		return nil
 	}
-	return checkOwner(o, l.States[len(l.States)-1])
+	return checkOwner(o, l.Backups[len(l.Backups)-1])
 }
 
 func (c command) listOwn(ctx context.Context, o backup.Options) (model.Listing, error) {
-	l, err := o.Place.List(ctx, c.Err)
+	l, err := o.Destination.List(ctx, c.Err)
 	if err != nil {
 		return l, err
 	}
 	return l, checkOwnerOfAll(o, l)
 }
 
-func (c command) listStates(ctx context.Context, o backup.Options) error {
+func (c command) listBackups(ctx context.Context, o backup.Options) error {
 	l, err := c.listOwn(ctx, o)
 	if err != nil {
 		return err
 	}
 	if c.Has("json") {
-		return printStatesAsJSON(c.Out, l)
+		return printBackupsAsJSON(c.Out, l)
 	}
-	return printStates(c.Out, o.Place, l)
+	return printBackups(c.Out, o.Destination, l)
 }
 
-func printStates(out io.Writer, place backup.Place, l model.Listing) error {
+func printBackups(out io.Writer, destination backup.Destination, l model.Listing) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "STATE\tRESOURCE\tFROM\tCHANGED\tVOLUMES\tNOTES")
-	for _, s := range l.States {
+	for _, s := range l.Backups {
 		var volumes []string
 		for _, v := range s.Volumes {
 			volumes = append(volumes, fmt.Sprintf("%d: %s", v.Number, bytesOf(v.Size)))
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Resource, s.Node, bytesOf(s.Changed), strings.Join(volumes, ", "), notesOn(s))
 	}
-	fmt.Fprintf(table, "\nThe %s's retention policy is %v.\n", place.Kind(), l.Keep)
+	fmt.Fprintf(table, "\nThe %s's retention policy is %v.\n", destination.Kind(), l.Retention)
 	if !l.ReadBack.IsZero() {
 		fmt.Fprintf(table, "The last verification of all stored blocks ended at %s.\n", l.ReadBack.UTC().Format(time.RFC3339))
 	}
@@ -99,12 +99,12 @@ func printStates(out io.Writer, place backup.Place, l model.Listing) error {
 	return table.Flush()
 }
 
-func notesOn(s model.State) string {
+func notesOn(s model.Backup) string {
 	var notes []string
-	for _, holder := range s.Holds {
+	for _, holder := range s.Pins {
 		if name, isSnapshot := model.SnapshotOf(holder); isSnapshot {
 			notes = append(notes, "snapshot "+name)
-		} else if holder == model.Pin {
+		} else if holder == model.UserPin {
 			notes = append(notes, "pinned")
 		} else if holder == model.GivenUp {
 			notes = append(notes, "pinned, with writes of a removed node that later backups lack")
@@ -118,18 +118,18 @@ func notesOn(s model.State) string {
 	return strings.Join(append(notes, conditionOf(s)), ", ")
 }
 
-func conditionOf(s model.State) string {
+func conditionOf(s model.Backup) string {
 	switch {
 	case s.Damage != "":
 		return "damaged: " + s.Damage
-	case s.Whole.IsZero():
+	case s.VerifiedAt.IsZero():
 		return "not read back yet"
 	}
 	return "whole"
 }
 
-// printStatesAsJSON has types of its own, so that the folder's format can change and this output stay.
-func printStatesAsJSON(out io.Writer, l model.Listing) error {
+// printBackupsAsJSON has types of its own, so that the folder's format can change and this output stay.
+func printBackupsAsJSON(out io.Writer, l model.Listing) error {
 	type volume struct {
 		Number int   `json:"number"`
 		Bytes  int64 `json:"bytes"`
@@ -150,20 +150,20 @@ func printStatesAsJSON(out io.Writer, l model.Listing) error {
 		Snapshots []string  `json:"snapshots,omitempty"`
 	}
 	states := []state{}
-	for _, s := range l.States {
+	for _, s := range l.Backups {
 		var volumes []volume
 		for _, v := range s.Volumes {
 			volumes = append(volumes, volume{v.Number, v.Size})
 		}
 		states = append(states, state{s.Name(), s.Number, s.Time, s.Resource, s.Node, s.Changed, volumes,
-			s.Whole, s.Damage, slices.Contains(s.Holds, model.Pin), s.Holds, s.Renamed, s.Snapshots()})
+			s.VerifiedAt, s.Damage, slices.Contains(s.Pins, model.UserPin), s.Pins, s.Renamed, s.Snapshots()})
 	}
 	return jsonform.Write(out, states, jsonform.Indented)
 }
 
-func (c command) checkState(ctx context.Context, o backup.Options) error {
+func (c command) checkBackup(ctx context.Context, o backup.Options) error {
 	word := c.First("state")
-	s, err := c.readState(ctx, o, word)
+	s, err := c.readBackup(ctx, o, word)
 	if !errors.Is(err, backup.ErrDamaged) {
 		return err
 	}
@@ -171,24 +171,24 @@ func (c command) checkState(ctx context.Context, o backup.Options) error {
 		word = s.Name()
 	}
 	if c.DryRun {
-		return adviseOnDamage(o.Place, err)
+		return adviseOnDamage(o.Destination, err)
 	}
-	if failure := o.Place.Suspect(ctx, word, c.Err); errors.Is(failure, backup.ErrDamaged) {
+	if failure := o.Destination.MarkSuspect(ctx, word, c.Err); errors.Is(failure, backup.ErrDamaged) {
 		return failure // It is the catalog that is damaged.
 	} else if failure != nil {
 		return refusal.Because("%w", err).Then("The folder could not be told (%v), so make new backups in another one.", failure)
 	}
-	return adviseOnDamage(o.Place, err)
+	return adviseOnDamage(o.Destination, err)
 }
 
-// readState returns the backup also after an error, if it could be opened.
-func (c command) readState(ctx context.Context, o backup.Options, word string) (s model.State, _ error) {
-	r, err := o.Place.Open(ctx, word, c.Err)
+// readBackup returns the backup also after an error, if it could be opened.
+func (c command) readBackup(ctx context.Context, o backup.Options, word string) (s model.Backup, _ error) {
+	r, err := o.Destination.Open(ctx, word, c.Err)
 	if err != nil {
 		return s, err
 	}
 	defer r.Close()
-	s = r.State()
+	s = r.Backup()
 	if err := checkOwner(o, s); err != nil {
 		return s, err
 	}
@@ -198,18 +198,18 @@ func (c command) readState(ctx context.Context, o backup.Options, word string) (
 		_, err = r.Attachments()
 	}
 	if err != nil {
-		return s, fmt.Errorf("%s: %w", o.Place, err)
+		return s, fmt.Errorf("%s: %w", o.Destination, err)
 	}
 	fmt.Fprintf(c.Out, "%s: every block of the backup %s matches its hash.\n", s.Resource, s.Name())
 	return s, nil
 }
 
 // adviseOnDamage adds the next step to an error of a command that reads a backup.
-func adviseOnDamage(place backup.Place, err error) error {
+func adviseOnDamage(destination backup.Destination, err error) error {
 	if !errors.Is(err, backup.ErrDamaged) || stored.IsRefused(err) {
 		return err
 	}
-	if place.Restic != "" {
+	if destination.Restic != "" {
 		return refusal.Because("%w", err).Then("Try another backup with --state, or run 'urbdadm backup RESOURCE --repair', which rebuilds a damaged index and names the backups that are lost.")
 	}
 	return refusal.Because("%w", err).Then("The next backup will be intact again. Try another backup with --state, or save what is left of this one with 'qemu-img convert'.")

@@ -65,7 +65,7 @@ func (c command) restore() int {
 	context.AfterFunc(ctx, stop)
 	bar := newCopyBar(c.Err, r.job.Name)
 	r.job.Stderr, r.job.Progress = c.Err, bar.showOrClear
-	switch err = r.findDestination(); {
+	switch err = r.findTarget(); {
 	case err != nil:
 		err = fmt.Errorf("%w. Nothing was changed", err)
 	case mode == "give-up":
@@ -74,7 +74,7 @@ func (c command) restore() int {
 		err = r.run(ctx)
 	}
 	bar.clear()
-	return c.reportBackup(ctx, adviseOnDamage(r.job.Place, err))
+	return c.reportBackup(ctx, adviseOnDamage(r.job.Destination, err))
 }
 
 // showOrClear is show for a restore.Job, which clears the line before it prints.
@@ -95,7 +95,7 @@ func (c *restoreCall) readWords(mode string) (err error) {
 	if len(words) != 2 && (len(words) != 1 || mode != "give-up") || words[len(words)-1] == "" {
 		return fmt.Errorf("give a folder and a target, as in: %s restore vault:/srv/backup/r0 ./r0.img", c.Program)
 	}
-	j.Name, j.Word, j.IsFull = words[len(words)-1], c.First("state"), c.Has("full")
+	j.Name, j.Selector, j.IsFull = words[len(words)-1], c.First("state"), c.Has("full")
 	if !isPath(j.Name) && j.Name != verb.ResourceOf(j.Name) {
 		return fmt.Errorf("'%s' is neither a resource nor a path. Write ./ before a file, or choose a volume with --volume", j.Name)
 	}
@@ -107,14 +107,14 @@ func (c *restoreCall) readWords(mode string) (err error) {
 		j.Volume = &number
 	}
 	if j.Node, err = c.Node(); err == nil && mode != "give-up" {
-		if j.Place, err = backup.FindPlace(words[0]); err == nil {
-			j.Place, err = j.Place.WithKeys(c.KeyFiles())
+		if j.Destination, err = backup.FindDestination(words[0]); err == nil {
+			j.Destination, err = j.Destination.WithKeys(c.KeyFiles())
 		}
 	}
 	return err
 }
 
-func (c *restoreCall) findDestination() (err error) {
+func (c *restoreCall) findTarget() (err error) {
 	j := &c.job
 	if isPath(j.Name) {
 		if c.path, err = restore.FindPath(j.Name, notesDir(), c.Err); err == nil {
@@ -222,7 +222,7 @@ func (c *restoreCall) grow(ctx context.Context, room *enlarge.Plan) error {
 func (c *restoreCall) openPath(ctx context.Context) error {
 	j := &c.job
 	if len(j.Volumes) > 1 {
-		return fmt.Errorf("the backup %s has %d volumes, and %s takes one: choose it with --volume", j.State.Name(), len(j.Volumes), j.Name)
+		return fmt.Errorf("the backup %s has %d volumes, and %s takes one: choose it with --volume", j.Backup.Name(), len(j.Volumes), j.Name)
 	}
 	if owner := c.resourceOnDisk(j.Name); owner != "" {
 		return fmt.Errorf("%s is a lower disk of %s, whose other nodes would not hear of the new data. Run 'urbdadm restore' with %[2]s as the target, on its Primary", j.Name, owner)

@@ -59,8 +59,8 @@ func UndoHandler(call *verb.Call) remote.Handler {
 	}})
 }
 
-// undoJob returns the job for the resource of the first word, or an exit code that is not 0. placeOption may name a destination.
-func (c command) undoJob(placeOption string) (*undo.Job, int) {
+// undoJob returns the job for the resource of the first word, or an exit code that is not 0. destinationOption may name a destination.
+func (c command) undoJob(destinationOption string) (*undo.Job, int) {
 	t, hosts, code := c.OnAllNodes()
 	if code != 0 {
 		return nil, code
@@ -70,19 +70,19 @@ func (c command) undoJob(placeOption string) (*undo.Job, int) {
 	}
 	j := &undo.Job{Resource: t.Res.Name, Hosts: hosts, Anew: c.Has("anew"), Yes: c.Has("yes"), DryRun: c.DryRun,
 		Progress: newCopyBar(c.Err, t.Res.Name).showOrClear, In: c.In, Out: c.Out, Err: c.Err}
-	if words := c.All(placeOption); len(words) > 0 {
-		place, err := backup.ParsePlace(words[0])
+	if words := c.All(destinationOption); len(words) > 0 {
+		destination, err := backup.ParseDestination(words[0])
 		if err == nil {
-			place, err = place.WithKeys(c.KeyFiles())
+			destination, err = destination.WithKeys(c.KeyFiles())
 		}
 		if err != nil {
-			return nil, c.UsageError(fmt.Errorf("--%s: %w", placeOption, err))
+			return nil, c.UsageError(fmt.Errorf("--%s: %w", destinationOption, err))
 		}
-		j.Place = &place
+		j.Destination = &destination
 	} else if password, env := c.KeyFiles(); password+env != "" {
-		return nil, c.UsageError(fmt.Errorf("--password-file and --env-file need --%s: add that, or leave them out", placeOption))
+		return nil, c.UsageError(fmt.Errorf("--password-file and --env-file need --%s: add that, or leave them out", destinationOption))
 	}
-	if b := farcopy.Look(j.Resource); b != nil { // Those of the command line come first.
+	if b := farcopy.Read(j.Resource); b != nil { // Those of the command line come first.
 		c.addOptionsOf(&b.Schedule)
 	}
 	var err error
@@ -131,7 +131,7 @@ func (c command) listSnapshots(j *undo.Job) error {
 		return err
 	}
 	if c.Has("json") {
-		return printStatesAsJSON(c.Out, model.Listing{States: states})
+		return printBackupsAsJSON(c.Out, model.Listing{Backups: states})
 	}
 	table := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SNAPSHOT\tTAKEN\tSTATE\tNOTES")

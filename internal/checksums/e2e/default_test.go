@@ -9,10 +9,10 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-func awaitSums(t *testing.T, n *native.Node) {
+func awaitChecksums(t *testing.T, n *native.Node) {
 	t.Helper()
-	lab.Eventually(t, patience, "checksums on "+n.Name, func() error {
-		if seal := sealOf(t, n); !seal.IsDrawn() {
+	lab.Eventually(t, timeout, "checksums on "+n.Name, func() error {
+		if seal := sealOf(t, n); !seal.IsActive() {
 			return fmt.Errorf("the seal is %x", seal)
 		}
 		return nil
@@ -33,7 +33,7 @@ func TestCreateMDGivesChecksums(t *testing.T) {
 	for _, before := range []string{"true", "urbdadm create-md --force --no-checksums r0; urbdadm wipe-md --force r0"} {
 		b.Shell("urbdadm down r0; " + before + "; urbdadm create-md --force r0; urbdadm up r0")
 		c.InSync()
-		awaitSums(t, b)
+		awaitChecksums(t, b)
 	}
 }
 
@@ -41,11 +41,11 @@ func TestCreateMDGivesChecksums(t *testing.T) {
 func TestDisksGetChecksumsWhenTheyGrow(t *testing.T) {
 	const drbdadm = "/run/drbdadm"
 	for _, x := range []struct {
-		name, adm, before string
-		isDown, getsSums  bool
+		name, adm, before     string
+		isDown, getsChecksums bool
 	}{
-		{name: "in use", adm: "urbdadm", before: "true", getsSums: true},
-		{name: "down", adm: "urbdadm", before: "true", isDown: true, getsSums: true},
+		{name: "in use", adm: "urbdadm", before: "true", getsChecksums: true},
+		{name: "down", adm: "urbdadm", before: "true", isDown: true, getsChecksums: true},
 		{name: "removed", adm: "urbdadm", before: "urbdadm checksums r0 --remove --only-here"},
 		{name: "as drbdadm", adm: drbdadm, before: "true"},
 	} {
@@ -70,18 +70,18 @@ func TestDisksGetChecksumsWhenTheyGrow(t *testing.T) {
 				c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
 				c.InSync()
 			}
-			lab.Eventually(t, patience, "the resize", func() error {
+			lab.Eventually(t, timeout, "the resize", func() error {
 				_, err := a.Try(x.adm, "-c", "/etc/urbd.conf", "resize", r0)
 				return err
 			})
 			c.InSync()
-			if !x.getsSums {
-				if size, whole := a.Figures(0).Size, metaOf(t, a).Layout.MaxData; uint64(size)<<10 != whole.Bytes() || sealOf(t, a) == md.SealWanted {
+			if !x.getsChecksums {
+				if size, whole := a.Figures(0).Size, metaOf(t, a).Layout.MaxData; uint64(size)<<10 != whole.Bytes() || sealOf(t, a) == md.ChecksumsWanted {
 					t.Fatalf("the volume has %d of %d KiB, beside the seal %x", size, whole/2, sealOf(t, a))
 				}
 				return
 			}
-			c.Each(func(n *native.Node) { awaitSums(t, n) })
+			c.Each(func(n *native.Node) { awaitChecksums(t, n) })
 			a.Run("urbdadm", "primary", r0)
 			expectChecked(t, a, 20*mib)
 		})

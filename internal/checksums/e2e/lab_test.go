@@ -24,7 +24,7 @@ const (
 	block = 4096
 	mib   = 1 << 20
 
-	patience = time.Minute
+	timeout = time.Minute
 )
 
 func must(t *testing.T, err error) {
@@ -42,14 +42,14 @@ func metaOf(t *testing.T, n *native.Node) *mdfile.File {
 	defer f.Close()
 	size, err := f.Seek(0, io.SeekEnd)
 	must(t, err)
-	meta, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(size)})
+	meta, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: uint64(size)})
 	must(t, err)
 	return meta
 }
 
-func sealOf(t *testing.T, n *native.Node) md.Seal {
+func sealOf(t *testing.T, n *native.Node) md.ChecksumEpoch {
 	t.Helper()
-	return metaOf(t, n).Super.Seal
+	return metaOf(t, n).Super.ChecksumEpoch
 }
 
 // request reads or writes one block of the volume on a Primary.
@@ -76,15 +76,15 @@ func expect(t *testing.T, n *native.Node, at int64, fill byte) {
 	}
 }
 
-const rotten = 0xee
+const corrupt = 0xee
 
 // corruption changes a block on the disk of a node, behind the back of its daemon.
-func rot(t *testing.T, n *native.Node, at int64) {
+func corruption(t *testing.T, n *native.Node, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(n.Disk(0).Path, os.O_WRONLY|unix.O_SYNC, 0)
 	must(t, err)
 	defer f.Close()
-	_, err = f.WriteAt(bytes.Repeat([]byte{rotten}, block), at)
+	_, err = f.WriteAt(bytes.Repeat([]byte{corrupt}, block), at)
 	must(t, err)
 }
 
@@ -92,7 +92,7 @@ func rot(t *testing.T, n *native.Node, at int64) {
 func expectChecked(t *testing.T, n *native.Node, at int64) {
 	t.Helper()
 	write(t, n, at, 1)
-	rot(t, n, at)
+	corruption(t, n, at)
 	expect(t, n, at, 1)
 }
 

@@ -31,7 +31,7 @@ func TestThrough04(t *testing.T) {
 	reboot(a, "")
 	a.Run("urbdadm", "primary", "--force", r0)
 	expect(t, a, mib, 3)
-	if now := sealOf(t, a); !now.IsDrawn() || now == seal {
+	if now := sealOf(t, a); !now.IsActive() || now == seal {
 		t.Fatalf("the seal %x has become %x", seal, now)
 	}
 	b.Run("urbdadm", "up", r0)
@@ -59,15 +59,15 @@ func TestGrowthUnder05(t *testing.T) {
 	}
 	old := filepath.Join(released, "urbdadm")
 	resize := func(options ...string) {
-		lab.Eventually(t, patience, "the resize", func() error {
+		lab.Eventually(t, timeout, "the resize", func() error {
 			_, err := b.Try(append([]string{old, "resize", r0}, options...)...)
 			return err
 		})
 	}
 	before := metaOf(t, a).Super
 	reboot(filepath.Join(released, "urbd"), old)
-	if now := metaOf(t, a).Super; before.RoomLimit == 0 || now.RoomLimit != 0 || now.Seal != before.Seal {
-		t.Fatalf("0.5 has made the limit %d of %d, and the seal %x of %x", now.RoomLimit, before.RoomLimit, now.Seal, before.Seal)
+	if now := metaOf(t, a).Super; before.RoomLimit == 0 || now.RoomLimit != 0 || now.ChecksumEpoch != before.ChecksumEpoch {
+		t.Fatalf("0.5 has made the limit %d of %d, and the seal %x of %x", now.RoomLimit, before.RoomLimit, now.ChecksumEpoch, before.ChecksumEpoch)
 	}
 
 	c.Each(func(n *native.Node) { n.Disk(0).Grow(24, 'Z') })

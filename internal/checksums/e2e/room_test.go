@@ -19,11 +19,11 @@ func TestChecksumsLastAndFollowAResize(t *testing.T) {
 	a.Run("urbdadm", "up", r0)
 	c.InSync()
 	a.Run("urbdadm", "primary", r0)
-	rot(t, a, mib)
+	corruption(t, a, mib)
 	expect(t, a, mib, 2)
 	write(t, a, mib, 2)
 	change(t, a, "resize", r0)
-	if now := sealOf(t, a); now != seal || !seal.IsDrawn() {
+	if now := sealOf(t, a); now != seal || !seal.IsActive() {
 		t.Fatalf("the seal %x has become %x by an attach and a resize that changes nothing", seal, now)
 	}
 
@@ -41,14 +41,14 @@ func TestChecksumsLastAndFollowAResize(t *testing.T) {
 	whole := metaOf(t, a).Layout.MaxData
 	change(t, a, "resize", r0, "--size="+sectors(whole))
 	c.InSync()
-	if size := a.Figures(0).Size; uint64(size)<<10 != whole.Bytes() || sealOf(t, a) != md.SealWanted || sealOf(t, b) != md.SealWanted {
+	if size := a.Figures(0).Size; uint64(size)<<10 != whole.Bytes() || sealOf(t, a) != md.ChecksumsWanted || sealOf(t, b) != md.ChecksumsWanted {
 		t.Fatalf("resize --size has given %d of %d KiB, with the seals %x and %x", size, whole/2, sealOf(t, a), sealOf(t, b))
 	}
 	b.Run("urbdadm", "down", r0)
 	b.Run("urbdadm", "create-md", "--force", "--checksums", r0)
 	b.Run("urbdadm", "up", r0)
 	c.InSync()
-	if seal := sealOf(t, b); seal != md.SealWanted {
+	if seal := sealOf(t, b); seal != md.ChecksumsWanted {
 		t.Fatalf("the replaced disk has the seal %x", seal)
 	}
 
@@ -57,8 +57,8 @@ func TestChecksumsLastAndFollowAResize(t *testing.T) {
 	change(t, a, "resize", r0, "--size="+sectors(whole))
 	seal = sealOf(t, a)
 	change(t, a, "resize", r0, "--size="+sectors(whole), "--al-stripes=2", "--al-stripe-size-kB=32")
-	lab.Eventually(t, patience, "new seals", func() error {
-		if now := sealOf(t, a); now == seal || !now.IsDrawn() || !sealOf(t, b).IsDrawn() {
+	lab.Eventually(t, timeout, "new seals", func() error {
+		if now := sealOf(t, a); now == seal || !now.IsActive() || !sealOf(t, b).IsActive() {
 			return fmt.Errorf("the seals are %x and %x", now, sealOf(t, b))
 		}
 		return nil

@@ -19,7 +19,7 @@ func TestNoDiskHasAGoodCopy(t *testing.T) {
 	alpha, beta, folder := c.Nodes[0], c.Nodes[1], t.TempDir()
 	says := func(n *native.Node, line string, code int, text string) {
 		t.Helper()
-		out, err := n.Exec(patience, "", append([]string{"urbdadm"}, strings.Fields(line)...)...)
+		out, err := n.Exec(timeout, "", append([]string{"urbdadm"}, strings.Fields(line)...)...)
 		if err != nil || out.Status != code || !strings.Contains(out.Stdout+out.Stderr, text) {
 			t.Fatalf("%s# urbdadm %s: %+v, %v; want code %d and %q", n.Name, line, out, err, code, text)
 		}
@@ -28,8 +28,8 @@ func TestNoDiskHasAGoodCopy(t *testing.T) {
 	alpha.Run("urbdadm", "primary", r0)
 	write(t, alpha, lost, 1)
 	write(t, alpha, lost+block, 2)
-	alpha.Rot(0, lost+1)
-	beta.Rot(0, lost+2)
+	alpha.Corrupt(0, lost+1)
+	beta.Corrupt(0, lost+2)
 	chosen := beta.BlockOnDisk(0, lost)
 
 	if err := request(t, alpha, native.Read, lost+512, make([]byte, 512)); !errors.Is(err, syscall.EIO) {
@@ -49,9 +49,9 @@ func TestNoDiskHasAGoodCopy(t *testing.T) {
 	says(beta, "checksums r0 --accept 9223372036854775807 --length 1G", 1, "name a range within it")
 	says(beta, "checksums r0 --accept -1", 1, "is no offset")
 
-	beta.Rot(0, lost+block) // Alpha has a good copy of this one, so it must not be accepted.
+	beta.Corrupt(0, lost+block) // Alpha has a good copy of this one, so it must not be accepted.
 	says(beta, "checksums r0/0 --accept 40960 --length 8K", 0, "as this node has them from now on: 1.")
-	lab.Eventually(t, patience, "the repairs", func() error {
+	lab.Eventually(t, timeout, "the repairs", func() error {
 		for _, n := range c.Nodes {
 			if !bytes.Equal(n.BlockOnDisk(0, lost), chosen) || !bytes.Equal(n.BlockOnDisk(0, lost+block), bytes.Repeat([]byte{2}, block)) {
 				return fmt.Errorf("%s has a wrong block", n.Name)

@@ -26,7 +26,7 @@ func refusal(n *native.Node, args ...string) string {
 // change waits until the command succeeds. The daemon refuses it while the nodes still talk about the size of the volume.
 func change(t *testing.T, n *native.Node, args ...string) (text string) {
 	t.Helper()
-	lab.Eventually(t, patience, strings.Join(args, " "), func() (err error) {
+	lab.Eventually(t, timeout, strings.Join(args, " "), func() (err error) {
 		text, err = n.Try(append([]string{"urbdadm"}, args...)...)
 		return err
 	})
@@ -53,17 +53,17 @@ func TestAddForgetAndRemove(t *testing.T) {
 	seal := sealOf(t, a)
 	says(t, a.Run("urbdadm", "checksums", r0, "--add", "--only-here"), "already")
 	says(t, a.Run("urbdadm", "checksums", r0), "keeps checksums.")
-	if sealOf(t, a) != seal || sealOf(t, b) != md.SealDeclined || a.Figures(0).Size != size {
+	if sealOf(t, a) != seal || sealOf(t, b) != md.ChecksumsDeclined || a.Figures(0).Size != size {
 		t.Fatalf("the seals are %x and %x, and the volume has gone from %d to %d KiB", sealOf(t, a), sealOf(t, b), size, a.Figures(0).Size)
 	}
 	expectChecked(t, a, 8*mib)
 
 	write(t, a, 9*mib, 2)
-	rot(t, a, 9*mib)
+	corruption(t, a, 9*mib)
 	for range 2 {
 		says(t, a.Run("urbdadm", "checksums", r0, "--forget"), "has forgotten")
 	}
-	expect(t, a, 9*mib, rotten)
+	expect(t, a, 9*mib, corrupt)
 	write(t, a, 9*mib, 2)
 	expectChecked(t, a, 10*mib)
 
@@ -73,7 +73,7 @@ func TestAddForgetAndRemove(t *testing.T) {
 	load.End(t)
 	a.Run("urbdadm", "down", r0)
 	a.Run("urbdadm", "up", r0)
-	if seal := sealOf(t, a); seal != md.SealDeclined {
+	if seal := sealOf(t, a); seal != md.ChecksumsDeclined {
 		t.Fatalf("an attach has given the disk the seal %x", seal)
 	}
 }

@@ -51,8 +51,8 @@ func (b Blocks) each(ctx context.Context, ask Asker, take func(at int64, copies 
 
 // File is the copy of one disk.
 type File struct {
-	Node, Path         string
-	Rotten, Unreadable int // The number of such blocks in the file.
+	Node, Path          string
+	Corrupt, Unreadable int // The number of such blocks in the file.
 
 	file   *os.File
 	blocks int64
@@ -107,8 +107,8 @@ func (b Blocks) newFile(folder, node string) (*File, error) {
 func (f *File) add(c view.Copy) error {
 	if f.blocks++; c.IsUnreadable {
 		f.Unreadable++
-	} else if c.IsRotten {
-		f.Rotten++
+	} else if c.IsCorrupt {
+		f.Corrupt++
 	}
 	_, err := f.file.Write(c.Data)
 	return err

@@ -81,7 +81,7 @@ func (c *command) copyOut(ctx context.Context, b salvage.Blocks) int {
 	fmt.Fprintf(c.Out, "These files have %s, as each UpToDate disk in reach has them:\n", describe(b))
 	for _, f := range files {
 		verb.NoteCopy(c.Err, b.Resource, f.Path)
-		fmt.Fprintf(c.Out, "  %s is the copy of %s. Blocks that fail their checksums: %d.", f.Path, f.Node, f.Rotten)
+		fmt.Fprintf(c.Out, "  %s is the copy of %s. Blocks that fail their checksums: %d.", f.Path, f.Node, f.Corrupt)
 		if f.Unreadable > 0 {
 			fmt.Fprintf(c.Out, " Blocks with zeroes in place of bad sectors: %d.", f.Unreadable)
 		}

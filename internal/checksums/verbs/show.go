@@ -16,14 +16,14 @@ func (c *command) show() int {
 		return c.refuse(err)
 	}
 	for _, d := range devices {
-		switch sums := health.ChecksumsOf(&d); {
+		switch checksums := health.ChecksumsOf(&d); {
 		case d.Disk == nil:
 			fmt.Fprintf(c.Out, "%s has no disk on this node.\n", c.nameOf(&d))
-		case sums == nil:
+		case checksums == nil:
 			fmt.Fprintf(c.Out, "%s on %s keeps no checksums.\n  %s\n", c.nameOf(&d), d.Disk.BackingDev, c.howToAdd(&d))
 		default:
 			fmt.Fprintf(c.Out, "%s on %s keeps checksums.\n", c.nameOf(&d), d.Disk.BackingDev)
-			c.showFigures(sums)
+			c.showFigures(checksums)
 		}
 	}
 	return 0
@@ -33,9 +33,9 @@ func (c *command) showFigures(s *health.Checksums) {
 	if s.IsCounting {
 		fmt.Fprintln(c.Out, "  The daemon is still counting them.")
 	} else {
-		fmt.Fprintf(c.Out, "  With a checksum: %s\n  Yet to be computed: at most %s\n", prose.Size(s.KnownBytes), prose.Size(s.UnlearntBytes))
+		fmt.Fprintf(c.Out, "  With a checksum: %s\n  Yet to be computed: at most %s\n", prose.Size(s.KnownBytes), prose.Size(s.PendingBytes))
 	}
-	fmt.Fprintf(c.Out, "  Reads that have met a corrupt block: %d\n  Corrupt blocks that were repaired: %d\n", s.Mismatches, s.Mended)
+	fmt.Fprintf(c.Out, "  Reads that have met a corrupt block: %d\n  Corrupt blocks that were repaired: %d\n", s.Mismatches, s.Repaired)
 }
 
 // howToAdd returns what a disk without checksums needs. Only root may ask the daemon that.

@@ -104,7 +104,7 @@ type Tool struct {
 }
 
 // timeout is how long a tool may take to send its hello, and to end.
-const patience = 10 * time.Second
+const timeout = 10 * time.Second
 
 // ErrOther says that the program at a path cannot run a series.
 var ErrOther = errors.New("the program does one command line only")
@@ -126,7 +126,7 @@ func Start(path string, stderr io.Writer) (*Tool, error) {
 		return nil, err
 	}
 	t.in, t.to, t.ends = in, gob.NewEncoder(in), gob.NewDecoder(out)
-	late := time.AfterFunc(patience, func() { _ = t.cmd.Process.Kill() })
+	late := time.AfterFunc(timeout, func() { _ = t.cmd.Process.Kill() })
 	said := make([]byte, len(hello))
 	_, err = io.ReadFull(out, said)
 	if !late.Stop() || err != nil || string(said) != hello {
@@ -174,7 +174,7 @@ func (t *Tool) Run(ctx context.Context, args, env []string) (End, error) {
 // Close ends the process, and returns the error of its end.
 func (t *Tool) Close() error {
 	_ = t.in.Close() // This fails if the process has ended.
-	late := time.AfterFunc(patience, func() { _ = t.cmd.Process.Kill() })
+	late := time.AfterFunc(timeout, func() { _ = t.cmd.Process.Kill() })
 	defer late.Stop()
 	return t.cmd.Wait()
 }

@@ -73,11 +73,11 @@ func Gather(ctx context.Context, nodesOf map[string][]string, ask Asker) *Overvi
 		o.Findings = append(o.Findings, ofResource(name, nodesOf[name], answers)...)
 	}
 	slices.SortStableFunc(o.Findings, func(a, b Finding) int { return cmp.Compare(b.Level, a.Level) })
-	o.sumUp(resources, len(answers))
+	o.summarize(resources, len(answers))
 	return o
 }
 
-func (o *Overview) sumUp(resources []string, nodes int) {
+func (o *Overview) summarize(resources []string, nodes int) {
 	switch {
 	case len(o.Findings) > 1:
 		o.Level, o.Summary = o.Findings[0].Level, fmt.Sprintf("%d things need attention.", len(o.Findings))

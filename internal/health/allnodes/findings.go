@@ -83,7 +83,7 @@ func ofResource(resource string, nodes []string, answers map[string]answer) (mer
 	if differ {
 		merged = append(merged, settings)
 	}
-	for _, f := range withoutHearsay(all, answers) {
+	for _, f := range dropSecondHand(all, answers) {
 		if isSettled(&f, answers, differ) {
 			continue
 		}
@@ -109,10 +109,10 @@ func isSettled(f *Finding, answers map[string]answer, settingsDiffer bool) bool 
 	return settingsDiffer && f.Kind == health.NoPromise
 }
 
-// withoutHearsay drops what nodes say of peers that have all told the cause themselves. A cause becomes as bad as what
+// dropSecondHand drops what nodes say of peers that have all told the cause themselves. A cause becomes as bad as what
 // it does to the other nodes.
-func withoutHearsay(all []Finding, answers map[string]answer) (kept []Finding) {
-	isHearsay := make([]bool, len(all))
+func dropSecondHand(all []Finding, answers map[string]answer) (kept []Finding) {
+	isSecondHand := make([]bool, len(all))
 	for i, f := range all {
 		var causes []int
 		hasNotTold := func(peer string) bool {
@@ -128,15 +128,15 @@ func withoutHearsay(all []Finding, answers map[string]answer) (kept []Finding) {
 			}
 			return k < 0
 		}
-		isHearsay[i] = f.Peer != "" && !slices.ContainsFunc(f.AllPeers(), hasNotTold)
+		isSecondHand[i] = f.Peer != "" && !slices.ContainsFunc(f.AllPeers(), hasNotTold)
 		for _, k := range causes {
-			if isHearsay[i] && f.Level > all[k].Level {
+			if isSecondHand[i] && f.Level > all[k].Level {
 				all[k].Level, all[k].Risk = f.Level, "On "+f.Nodes[0]+": "+f.Risk
 			}
 		}
 	}
 	for i, f := range all {
-		if !isHearsay[i] {
+		if !isSecondHand[i] {
 			kept = append(kept, f)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-func TestAServiceThatDiffersIsNotMendedByAdjust(t *testing.T) {
+func TestAServiceThatDiffersIsNotFixedByAdjust(t *testing.T) {
 	with := func(service string) answer {
 		return answer{report: &health.NodeReport{Settings: map[string]map[string]string{"db": {ServiceName: service, "quorum": "majority"}}}}
 	}

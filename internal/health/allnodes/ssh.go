@@ -14,13 +14,13 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
-// patience is how long a node may take. Its own health waits 9 seconds for a daemon that is frozen.
-const patience = 25 * time.Second
+// nodeTimeout is how long a node may take. Its own health waits 9 seconds for a daemon that is frozen.
+const nodeTimeout = 25 * time.Second
 
 // AskThroughSSH is an Asker. The node digests its secrets with salt, so they can be compared and are not sent. All
 // nodes are asked at once, and so ssh may not ask for a password.
 func AskThroughSSH(ctx context.Context, node string, resources []string, salt string) (*health.NodeReport, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	ssh := remote.SSH(ctx, node, remote.Unattended(10*time.Second), append([]string{"health", "--json", "--settings=" + salt}, resources...)...)
 	var out bytes.Buffer
@@ -31,7 +31,7 @@ func AskThroughSSH(ctx context.Context, node string, resources []string, salt st
 	}
 	switch {
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("it has not answered within %v. Check that it is running", patience)
+		return nil, fmt.Errorf("it has not answered within %v. Check that it is running", nodeTimeout)
 	case ssh.Process == nil: // ssh could not be started.
 		return nil, err
 	case errors.Is(err, remote.ErrNoSSH):

@@ -16,7 +16,7 @@ import (
 // onlyFinding waits until a node has a single finding, of this kind and with these words.
 func onlyFinding(t *testing.T, n *native.Node, kind health.Kind, words ...string) (f health.Finding) {
 	t.Helper()
-	lab.Eventually(t, patience, fmt.Sprintf("the finding %s on %s", kind, n.Name), func() error {
+	lab.Eventually(t, timeout, fmt.Sprintf("the finding %s on %s", kind, n.Name), func() error {
 		report, text, err := n.Health()
 		if err != nil {
 			return err
@@ -64,18 +64,18 @@ func TestPrimaryIsLostAndComesBack(t *testing.T) {
 	gamma := c.Nodes[2]
 	write(t, c.Nodes[0], 0, 1)
 	for i := range 2 {
-		old, heir := c.Nodes[i], c.Nodes[1-i]
+		old, successor := c.Nodes[i], c.Nodes[1-i]
 		old.Cut()
 		onlyFinding(t, old, health.NotConnected, "no quorum on this node")
-		onlyFinding(t, heir, health.NoPrimary, "Nobody serves r0 now", "Taking over is safe")
-		obey(c, onlyFinding(t, gamma, health.NoPrimary, "Run on "+heir.Name+": urbdadm primary r0"))
-		write(t, heir, 1-i, 1)
-		old.Mend()
+		onlyFinding(t, successor, health.NoPrimary, "Nobody serves r0 now", "Taking over is safe")
+		obey(c, onlyFinding(t, gamma, health.NoPrimary, "Run on "+successor.Name+": urbdadm primary r0"))
+		write(t, successor, 1-i, 1)
+		old.Reconnect()
 		giveWay := "Run on " + old.Name + ": urbdadm secondary --force r0"
-		findings := []health.Finding{onlyFinding(t, old, health.ReplacedPrimary, giveWay), onlyFinding(t, heir, health.ReplacedPrimary, giveWay)}
+		findings := []health.Finding{onlyFinding(t, old, health.ReplacedPrimary, giveWay), onlyFinding(t, successor, health.ReplacedPrimary, giveWay)}
 		obey(c, findings[i])
 		allAreHealthy(t, c)
-		says(t, heir, "role r0", 0, "Primary")
+		says(t, successor, "role r0", 0, "Primary")
 	}
 }
 
@@ -104,7 +104,7 @@ func TestDroppedForAHungDisk(t *testing.T) {
 	obey(c, onlyFinding(t, b, health.IOWaits, "so that this node can connect", "Run on beta: urbdadm detach --force r0/0"))
 	f := onlyFinding(t, a, health.PeerNoDisk)
 	b.Disk(0).Fault().Set(fault.DiskFault{})
-	lab.Eventually(t, patience, "the end of the old I/O", func() error { _, err := b.Try(f.Commands[0].Args...); return err })
+	lab.Eventually(t, timeout, "the end of the old I/O", func() error { _, err := b.Try(f.Commands[0].Args...); return err })
 	allAreHealthy(t, c)
 }
 

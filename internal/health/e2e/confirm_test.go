@@ -155,7 +155,7 @@ func TestFullFolderKeepsTheRecordFromBeingMade(t *testing.T) {
 	says(t, g, "health", 1, "do not outlast a reboot, because it lies on tmpfs")
 }
 
-func TestVotesAreJudgedAsTheDaemonSeesThem(t *testing.T) {
+func TestVotesAreCheckedAsTheDaemonSeesThem(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, More: majority, LastingVotes: true})
 	a := c.Nodes[0]
 	says(t, a, "health", 0)

@@ -123,18 +123,18 @@ func TestVerifyIsCutShort(t *testing.T) {
 	a.Run("urbdadm", "verify", r0)
 	c.Nodes[1].Shell("urbdadm detach r0; urbdadm attach r0")
 	obey(c, onlyFinding(t, a, health.VerifyCutShort))
-	lab.Eventually(t, patience, "the note of the verify", func() error { _, err := a.Try("test", "-s", "/var/lib/urbd/verifies/r0.json"); return err })
+	lab.Eventually(t, timeout, "the note of the verify", func() error { _, err := a.Try("test", "-s", "/var/lib/urbd/verifies/r0.json"); return err })
 	c.Each(func(n *native.Node) { n.Kill() })
 	c.Configure(func(o *native.Options) { o.Disk = "" })
 	c.Each(func(n *native.Node) {
 		n.Shell("rm -rf /run/urbd/*")
 		n.Boot()
-		lab.Eventually(t, patience, "the disk that the dead daemon had", func() error { _, err := n.Try("urbdadm", "adjust", r0); return err })
+		lab.Eventually(t, timeout, "the disk that the dead daemon had", func() error { _, err := n.Try("urbdadm", "adjust", r0); return err })
 	})
 	obey(c, onlyFinding(t, a, health.VerifyCutShort))
 	a.Run("urbdadm", "wait-sync", r0)
 	allAreHealthy(t, c)
-	lab.Eventually(t, patience, "the end of the note", func() error {
+	lab.Eventually(t, timeout, "the end of the note", func() error {
 		if text := a.Run("ls", "/var/lib/urbd/verifies"); strings.TrimSpace(text) != "" {
 			return fmt.Errorf("there is %s", text)
 		}

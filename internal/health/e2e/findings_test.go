@@ -50,10 +50,10 @@ func TestVerifyFindingOutlastsReboots(t *testing.T) {
 		stands("the reboot of " + n.Name)
 	}
 	a.Kill()
-	lab.Eventually(t, patience, "the promotion of beta", func() error { _, err := b.Try("urbdadm", "primary", r0); return err })
+	lab.Eventually(t, timeout, "the promotion of beta", func() error { _, err := b.Try("urbdadm", "primary", r0); return err })
 	a.Shell("rm -rf /run/urbd/*")
 	a.Boot()
-	lab.Eventually(t, patience, "the disk that the dead daemon had", func() error { _, err := a.Try("urbdadm", "adjust", r0); return err })
+	lab.Eventually(t, timeout, "the disk that the dead daemon had", func() error { _, err := a.Try("urbdadm", "adjust", r0); return err })
 	stands("the crash of the Primary")
 
 	a.Shell("urbdadm invalidate r0:beta/0 --reset-bitmap=no")

@@ -20,14 +20,14 @@ import (
 func TestMain(m *testing.M) { native.Main(m) }
 
 const (
-	patience = 60 * time.Second
-	r0       = native.Resource
+	timeout = 60 * time.Second
+	r0      = native.Resource
 )
 
 // says waits until a command of urbdadm has this exit code, and prints all these words.
 func says(t *testing.T, n *native.Node, command string, code int, words ...string) {
 	t.Helper()
-	lab.Eventually(t, patience, fmt.Sprintf("%s on %s", command, n.Name), func() error {
+	lab.Eventually(t, timeout, fmt.Sprintf("%s on %s", command, n.Name), func() error {
 		text := n.Shell("set +e; urbdadm " + command + ` 2>&1; echo "exit code $?."`)
 		for _, w := range append(words, fmt.Sprintf("exit code %d.", code)) {
 			if !strings.Contains(text, w) {
@@ -72,7 +72,7 @@ func TestSplitBrainAndSettingsThatDiffer(t *testing.T) {
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "disconnect", "--force", r0) })
 	b.Run("urbdadm", "net-options", "--protocol=A", r0)
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "connect", r0) })
-	lab.Eventually(t, patience, "both values, on the node that has refused", func() error {
+	lab.Eventually(t, timeout, "both values, on the node that has refused", func() error {
 		text := a.Shell("urbdadm health || true") + b.Shell("urbdadm health || true")
 		if !strings.Contains(text, "C here, A on beta") && !strings.Contains(text, "A here, C on alpha") {
 			return fmt.Errorf("%s", text)
@@ -112,7 +112,7 @@ func TestWhatAWriteWaitsFor(t *testing.T) {
 	b.Disk(0).Fault().Set(fault.DiskFault{Hang: true})
 	done := make(chan error, 1)
 	go func() { done <- client.Do(native.Write, 0, 0, make([]byte, 4096)) }()
-	lab.Eventually(t, patience, "the write in the daemon", func() error {
+	lab.Eventually(t, timeout, "the write in the daemon", func() error {
 		if text := a.Run("urbdsetup", "status", "--verbose", "--statistics", r0); !strings.Contains(text, "upper-pending:1") {
 			return fmt.Errorf("%s", text)
 		}
@@ -147,7 +147,7 @@ func TestResync(t *testing.T) {
 
 	b.Disk(0).Fault().Set(fault.DiskFault{Hang: true})
 	says(t, a, "health", 1, "has made no progress for", "beta's disk /dev/")
-	lab.Eventually(t, patience, "a line in the log", func() error {
+	lab.Eventually(t, timeout, "a line in the log", func() error {
 		if !strings.Contains(a.Daemon().Log(), "makes no progress") {
 			return fmt.Errorf("there is none")
 		}
@@ -158,7 +158,7 @@ func TestResync(t *testing.T) {
 	}
 	b.Disk(0).Fault().Set(fault.DiskFault{})
 	rate("500M")
-	waiting.Done(patience)
+	waiting.Done(timeout)
 	says(t, a, "health", 0)
 }
 
@@ -242,7 +242,7 @@ func TestQuestion(t *testing.T) {
 			a.Run("urbdadm", "up", r0)
 		}
 	}
-	if o, err := a.Exec(patience, "", "urbdadm", "down", r0); err != nil || o.Stdout+o.Stderr != "" {
+	if o, err := a.Exec(timeout, "", "urbdadm", "down", r0); err != nil || o.Stdout+o.Stderr != "" {
 		t.Errorf("into a pipe: %v, %+v", err, o)
 	}
 }
@@ -253,7 +253,7 @@ func TestDoctor(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	finds := func(words ...string) {
 		t.Helper()
-		lab.Eventually(t, patience, "doctor", func() error {
+		lab.Eventually(t, timeout, "doctor", func() error {
 			text := a.Shell("urbdadm doctor || true")
 			for _, w := range words {
 				if !strings.Contains(text, w) {
@@ -272,7 +272,7 @@ func TestDoctor(t *testing.T) {
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "down", r0) })
 
 	var squatter net.Listener
-	lab.Eventually(t, patience, "the port", func() (err error) {
+	lab.Eventually(t, timeout, "the port", func() (err error) {
 		if failed := a.Inside(func() { squatter, err = net.Listen("tcp", c.Expand("${alpha.addr}:7789")) }); failed != nil {
 			t.Fatal(failed)
 		}
@@ -283,7 +283,7 @@ func TestDoctor(t *testing.T) {
 
 	b.Cut()
 	finds("open TCP port 7789")
-	b.Mend()
+	b.Reconnect()
 
 	c.Configure(func(o *native.Options) { o.Net = "tls yes;" })
 	authority := ktlstest.New(t)

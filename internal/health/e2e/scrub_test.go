@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// rot changes so many blocks of a node's disk, of which no two are neighbours.
-func rot(n *native.Node, blocks int) {
+// corrupt changes so many blocks of a node's disk, of which no two are neighbours.
+func corrupt(n *native.Node, blocks int) {
 	n.Shell(fmt.Sprintf(`disk=$(urbdadm sh-ll-dev r0); dd if=$disk of=/run/blocks bs=1M count=1 iflag=direct
 		for i in $(seq %d); do printf bad | dd of=/run/blocks bs=8k seek=$i conv=notrunc; done
 		dd if=/run/blocks of=$disk bs=1M oflag=direct,sync`, blocks))
@@ -41,12 +41,12 @@ func typeAdvice(t *testing.T, n *native.Node, f health.Finding, replacements ...
 }
 
 // The Primary's disk rots. Whichever node is asked, the advice keeps the data of the two good disks.
-func TestRottenPrimaryIsOutvoted(t *testing.T) {
+func TestCorruptPrimaryIsOutvoted(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 4, Net: "verify-alg sha256;", More: majority, LastingVotes: true})
 	a := c.Nodes[0]
 	write(t, a, 0, 1)
 	for _, asked := range c.Nodes[:2] {
-		rot(a, 100)
+		corrupt(a, 100)
 		answers(t, a, "verify --wait r0", 1)
 		obey(c, onlyFinding(t, asked, health.BlocksDiffer, "A comparison has found", "urbdadm scrub --repair r0"))
 		allAreHealthy(t, c)
@@ -55,7 +55,7 @@ func TestRottenPrimaryIsOutvoted(t *testing.T) {
 	says(t, a, "health r0", 0, "The last complete scrub ended at", "it has repaired: 100.")
 
 	a.Run("urbdadm", "secondary", r0)
-	rot(a, 2)
+	corrupt(a, 2)
 	answers(t, a, "scrub r0", 1)
 	obey(c, onlyFinding(t, c.Nodes[2], health.BlocksDiffer, "alpha is outvoted", "needs one Primary"))
 	allAreHealthy(t, c)
@@ -122,7 +122,7 @@ func TestOverdueScrubAndTheTimer(t *testing.T) {
 
 	ageScrubs()
 	a.Run("urbdadm", "primary", r0)
-	rot(a, 1)
+	corrupt(a, 1)
 	unit, err := os.ReadFile("../../../scripts/dist/urbd-scrub.service")
 	if err != nil {
 		t.Fatal(err)

@@ -41,7 +41,7 @@ func typeAtShell(t *testing.T, n *native.Node, command, question, reply string) 
 		t.Fatal(err)
 	}
 	program.Close() // The terminal then ends with the shell.
-	limit := time.AfterFunc(lab.Scale(patience), func() { _ = shell.Process.Signal(syscall.SIGHUP) })
+	limit := time.AfterFunc(lab.Scale(timeout), func() { _ = shell.Process.Signal(syscall.SIGHUP) })
 	defer limit.Stop()
 	shown := terminaltest.Read(person, question, func() { fmt.Fprintln(person, reply) })
 	fmt.Fprintln(person, command+"; exit 0")

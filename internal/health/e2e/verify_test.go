@@ -12,7 +12,7 @@ import (
 // answers runs a command of urbdadm once. It has to end with this exit code, and print all these words.
 func answers(t *testing.T, n *native.Node, command string, code int, words ...string) {
 	t.Helper()
-	o, err := n.Exec(patience, "", append([]string{"urbdadm"}, strings.Fields(command)...)...)
+	o, err := n.Exec(timeout, "", append([]string{"urbdadm"}, strings.Fields(command)...)...)
 	if err != nil || o.Status != code {
 		t.Fatalf("%s on %s: want exit code %d, got %+v, %v", command, n.Name, code, o, err)
 	}
@@ -53,7 +53,7 @@ func TestVerifyInAScript(t *testing.T) {
 		a.Await("the verify", func(s *native.Status) bool { return s.Peers["beta"].Volumes["0"].Replication == "VerifyS" })
 		slowDown() // Commands take turns, so the one that has begun the verify has its answer now.
 		cut()
-		if code := waiting.Wait(patience); code != 2 {
+		if code := waiting.Wait(timeout); code != 2 {
 			t.Fatalf("a verify that was cut short ends with %d:\n%s", code, waiting.Log())
 		}
 	}

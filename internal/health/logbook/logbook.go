@@ -16,15 +16,15 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
-// Lately is for how long an error counts against the health of a resource. Afterwards it is a note.
-const Lately = 15 * time.Minute
+// ErrorWindow is for how long an error counts against the health of a resource. Afterwards it is a note.
+const ErrorWindow = 15 * time.Minute
 
 const (
-	mostEntries = 16  // The entries that are kept of one resource, and of the node.
-	longestText = 300 // In bytes.
+	maxEntries = 16  // The entries that are kept of one resource, and of the node.
+	maxText    = 300 // In bytes.
 
-	// LongestEncoding is the most bytes that Encode returns.
-	LongestEncoding = 4095
+	// MaxEncoding is the most bytes that Encode returns.
+	MaxEncoding = 4095
 )
 
 // An Entry stands for all lines of the log that have one message.
@@ -88,14 +88,14 @@ func (b *Book) add(l *line, now time.Time) {
 	if b.entries == nil {
 		b.entries = map[string][]Entry{}
 	}
-	b.entries[l.Resource] = kept[:min(len(kept), mostEntries)]
+	b.entries[l.Resource] = kept[:min(len(kept), maxEntries)]
 }
 
 // sortByWeight moves the errors that count to the front, where no flood of warnings pushes them out.
 func sortByWeight(entries []Entry, now time.Time) {
 	for i := range entries {
 		e := &entries[i]
-		e.Counts = e.isError && now.Sub(time.Unix(e.Last, 0)) < Lately
+		e.Counts = e.isError && now.Sub(time.Unix(e.Last, 0)) < ErrorWindow
 	}
 	rank := map[bool]int{true: 0, false: 1}
 	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(rank[a.Counts], rank[b.Counts]) })
@@ -109,7 +109,7 @@ func (l *line) text() string {
 		}
 	}
 	text = strings.Join(strings.Fields(text), " ")
-	return strings.ToValidUTF8(text[:min(len(text), longestText)], "")
+	return strings.ToValidUTF8(text[:min(len(text), maxText)], "")
 }
 
 // Forget drops the entries of a resource that have a topic, because their cause has been mended.
@@ -148,12 +148,12 @@ func (b *Book) Entries(resource string, withNode bool, now time.Time) []Entry {
 	return all
 }
 
-// Encode packs as many of the first entries as fit into LongestEncoding bytes, one on each line.
+// Encode packs as many of the first entries as fit into MaxEncoding bytes, one on each line.
 func Encode(entries []Entry) string {
 	var text []byte
 	for _, e := range entries {
 		one, _ := jsonform.Marshal(e) // An Entry has only strings and numbers.
-		if len(text)+len(one)+1 > LongestEncoding {
+		if len(text)+len(one)+1 > MaxEncoding {
 			break
 		}
 		text = append(append(text, one...), '\n')

@@ -36,7 +36,7 @@ func TestWhatReachesHealth(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{told(false, 0), lately},
 		{told(true, 0), lately + "mlockall||1|false\n"},
-		{told(false, Lately+time.Second), "a new kind of error: second: [a b]||2|false\n" + stranger},
+		{told(false, ErrorWindow+time.Second), "a new kind of error: second: [a b]||2|false\n" + stranger},
 	} {
 		if c.got != c.want {
 			t.Errorf("got\n%swant\n%s", c.got, c.want)
@@ -55,7 +55,7 @@ func TestAFloodOfWarningsHidesNoError(t *testing.T) {
 		fmt.Fprintf(&b, `{"level":"warn","resource":"r0","message":"%d %s"}`, i, strings.Repeat("<", 1000))
 	}
 	entries := b.Entries("r0", true, time.Now())
-	if text := Encode(entries); len(entries) > mostEntries || len(text) > LongestEncoding || Decode(text)[0].Text != "the error" {
+	if text := Encode(entries); len(entries) > maxEntries || len(text) > MaxEncoding || Decode(text)[0].Text != "the error" {
 		t.Errorf("%d entries in %d bytes:\n%s", len(entries), len(text), text)
 	}
 }

@@ -72,15 +72,15 @@ func nearestExisting(name string) string {
 // WhyVolatile says why the files in a folder may be gone, or out of reach, after a reboot. It returns "" if no reason
 // is known.
 func WhyVolatile(folder string) string {
-	place := placeFinder{This(), mountIDOf}.volatilePlace(nearestExisting(folder), 0)
+	place := layerWalker{This(), mountIDOf}.volatileLayer(nearestExisting(folder), 0)
 	if place == "" {
 		return ""
 	}
 	return "it lies on " + place
 }
 
-// placeFinder follows a file down through the layers that hold it.
-type placeFinder struct {
+// layerWalker follows a file down through the layers that hold it.
+type layerWalker struct {
 	Machine
 	mountID func(file string) (id uint64, found bool)
 }
@@ -91,7 +91,7 @@ func mountIDOf(file string) (id uint64, found bool) {
 	return stat.Mnt_id, err == nil && stat.Mask&unix.STATX_MNT_ID != 0
 }
 
-func (p placeFinder) mountOf(file string) (m *mountinfo.Info, found bool) {
+func (p layerWalker) mountOf(file string) (m *mountinfo.Info, found bool) {
 	id, found := p.mountID(file)
 	all, _ := mountinfo.GetMountsFromReader(strings.NewReader(p.read("proc/self/mountinfo")), nil) // What cannot be read is not known.
 	if at := slices.IndexFunc(all, func(m *mountinfo.Info) bool { return uint64(m.ID) == id }); found && at >= 0 {
@@ -100,14 +100,14 @@ func (p placeFinder) mountOf(file string) (m *mountinfo.Info, found bool) {
 	return nil, false
 }
 
-// mostLayers ends the search where a path leads back to itself, as when an overlay covers its own upper layer.
-const mostLayers = 8
+// maxLayers ends the search where a path leads back to itself, as when an overlay covers its own upper layer.
+const maxLayers = 8
 
-// volatilePlace describes the layer below a file that does not outlast a reboot, or returns "".
-func (p placeFinder) volatilePlace(file string, depth int) string {
+// volatileLayer describes the layer below a file that does not outlast a reboot, or returns "".
+func (p layerWalker) volatileLayer(file string, depth int) string {
 	m, found := p.mountOf(file)
 	switch {
-	case !found || depth > mostLayers:
+	case !found || depth > maxLayers:
 		return ""
 	case slices.Contains([]string{"tmpfs", "ramfs", "devtmpfs", "rootfs", "hugetlbfs"}, m.FSType):
 		return m.FSType + ", which is in memory"
@@ -124,7 +124,7 @@ func (p placeFinder) volatilePlace(file string, depth int) string {
 	return ""
 }
 
-func (p placeFinder) volatileOverlay(m *mountinfo.Info, depth int) string {
+func (p layerWalker) volatileOverlay(m *mountinfo.Info, depth int) string {
 	options := strings.Split(m.VFSOptions, ",")
 	if slices.Contains(options, "volatile") || slices.Contains(options, "fsync=volatile") {
 		return "an overlay with the option volatile, which ignores flushes"
@@ -141,15 +141,15 @@ func (p placeFinder) volatileOverlay(m *mountinfo.Info, depth int) string {
 		if !inSight || below.FSType == "overlay" { // No overlay can be an upper layer, so the path means something else here.
 			return "an overlay whose upper layer is out of sight, like the files of a container that end with it"
 		}
-		if place := p.volatilePlace(upper, depth+1); place != "" {
+		if place := p.volatileLayer(upper, depth+1); place != "" {
 			return "an overlay whose upper layer lies on " + place
 		}
 	}
 	return ""
 }
 
-// volatileDevice is volatilePlace for a block device, which is named as in /sys/class/block.
-func (p placeFinder) volatileDevice(name string, depth int) string {
+// volatileDevice is volatileLayer for a block device, which is named as in /sys/class/block.
+func (p layerWalker) volatileDevice(name string, depth int) string {
 	dir := "sys/class/block/" + name
 	if link, err := fs.ReadLink(p.Root, dir); err == nil && p.has(dir+"/partition") {
 		name = path.Base(path.Dir(link))
@@ -161,7 +161,7 @@ func (p placeFinder) volatileDevice(name string, depth int) string {
 	case kind == "ublkb" || kind == "drbd" || kind == "nbd" && strings.HasPrefix(p.read(dir+"/backend"), "urbd-"):
 		return "the replicated volume /dev/" + name + ", which is not there when the daemon starts"
 	case kind == "loop":
-		if place := p.volatilePlace(p.read(dir+"/loop/backing_file"), depth+1); place != "" {
+		if place := p.volatileLayer(p.read(dir+"/loop/backing_file"), depth+1); place != "" {
 			return "/dev/" + name + ", whose file lies on " + place
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"testing/fstest"
 )
 
-func TestVolatilePlace(t *testing.T) {
+func TestVolatileLayer(t *testing.T) {
 	mounts := []struct{ file, line, want string }{
 		{"/disk", "8:1 / /disk rw - ext4 /dev/sda1 rw", ""},
 		{"/tmpfs", "0:20 / /tmpfs rw shared:5 - tmpfs  rw,size=4k", "tmpfs, which is in memory"},
@@ -47,9 +47,9 @@ func TestVolatilePlace(t *testing.T) {
 		info += strconv.Itoa(10+i) + " 1 " + m.line + "\n"
 	}
 	root["proc/self/mountinfo"] = &fstest.MapFile{Data: []byte(info)}
-	p := placeFinder{Machine{Root: root}, func(file string) (uint64, bool) { id, found := ids[file]; return id, found }}
+	p := layerWalker{Machine{Root: root}, func(file string) (uint64, bool) { id, found := ids[file]; return id, found }}
 	for _, m := range mounts {
-		if got := p.volatilePlace(m.file, 0); !strings.Contains(got, m.want) || m.want == "" && got != "" {
+		if got := p.volatileLayer(m.file, 0); !strings.Contains(got, m.want) || m.want == "" && got != "" {
 			t.Errorf("%s lies on %q, want %q", m.file, got, m.want)
 		}
 	}

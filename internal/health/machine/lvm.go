@@ -22,8 +22,8 @@ type LowerDisk struct {
 	PhysicalVolume bool     `json:"PhysicalVolume"` // Its data begin with the label of LVM.
 }
 
-// LookAtDisk reads the start of a lower disk, past the page cache.
-func LookAtDisk(path string) (LowerDisk, error) {
+// InspectDisk reads the start of a lower disk, past the page cache.
+func InspectDisk(path string) (LowerDisk, error) {
 	disk := LowerDisk{Names: []string{path}}
 	if real, err := filepath.EvalSymlinks(path); err == nil && real != path {
 		disk.Names = append(disk.Names, real)

@@ -113,7 +113,7 @@ func TestLVM_Aliases(t *testing.T) {
 	}
 }
 
-func TestLookAtDisk(t *testing.T) {
+func TestInspectDisk(t *testing.T) {
 	for at, isLabel := range map[int]bool{0: true, 512: true, 520: false, 2048: false} {
 		var page [4096]byte
 		copy(page[at:], "LABELONE")
@@ -121,7 +121,7 @@ func TestLookAtDisk(t *testing.T) {
 			t.Errorf("LABELONE at byte %d: want %v", at, isLabel)
 		}
 	}
-	if _, err := LookAtDisk(t.TempDir() + "/none"); err == nil {
+	if _, err := InspectDisk(t.TempDir() + "/none"); err == nil {
 		t.Error("a disk that is not there was read")
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// portPatience is how long a peer may take to answer.
-const portPatience = 3 * time.Second
+// portTimeout is how long a peer may take to answer.
+const portTimeout = 3 * time.Second
 
 // PeerPort tries the address of a peer from our own address; both are host:port. It sends nothing.
 // what names the peer and the resource.
@@ -22,7 +22,7 @@ func PeerPort(what, own, peer string) Finding {
 	from, err := net.ResolveTCPAddr("tcp", net.JoinHostPort(ownHost, "0"))
 	if err == nil {
 		var c net.Conn
-		if c, err = (&net.Dialer{LocalAddr: from, Timeout: portPatience}).Dial("tcp", peer); err == nil {
+		if c, err = (&net.Dialer{LocalAddr: from, Timeout: portTimeout}).Dial("tcp", peer); err == nil {
 			_ = c.Close() // Nothing was written.
 		}
 	}
@@ -37,7 +37,7 @@ func PeerPort(what, own, peer string) Finding {
 	default:
 		f.Problem = fmt.Sprintf("%s cannot be reached at %s: %v.", what, peer, err)
 		if os.IsTimeout(err) {
-			f.Problem = fmt.Sprintf("%s does not answer at %s within %v.", what, peer, portPatience)
+			f.Problem = fmt.Sprintf("%s does not answer at %s within %v.", what, peer, portTimeout)
 		}
 		f.Remedy = fmt.Sprintf("Check that the peer is running and has that address, and open TCP port %s in the firewalls of both nodes.", port)
 	}

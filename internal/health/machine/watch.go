@@ -10,7 +10,7 @@ import (
 // WatchFolder calls look once a second until ctx ends. look says why a folder cannot be written to, or returns "". changed is
 // called with each answer that differs from the one before. A look that takes longer than patience counts as a failure, and
 // no further one begins meanwhile. WatchFolder does not wait for such a look when it returns.
-func WatchFolder(ctx context.Context, patience time.Duration, look func() string, changed func(why string)) {
+func WatchFolder(ctx context.Context, timeout time.Duration, probe func() string, changed func(why string)) {
 	last := ""
 	take := func(why string) {
 		if why != last {
@@ -20,8 +20,8 @@ func WatchFolder(ctx context.Context, patience time.Duration, look func() string
 	}
 	for ctx.Err() == nil {
 		answer := make(chan string, 1)
-		go func() { answer <- look() }()
-		for overdue, waits := time.After(patience), true; waits; {
+		go func() { answer <- probe() }()
+		for overdue, waits := time.After(timeout), true; waits; {
 			select {
 			case why := <-answer:
 				take(why)

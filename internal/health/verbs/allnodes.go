@@ -37,7 +37,7 @@ func (c command) healthOfAllNodes(names []string) int {
 			if node != own {
 				return allnodes.AskThroughSSH(ctx, node, resources, salt)
 			}
-			report := c.judge(resources, salt)
+			report := c.evaluate(resources, salt)
 			return &report, nil
 		})
 		if ctx.Err() != nil {

@@ -25,7 +25,7 @@ import (
 	"github.com/urbd/urbd/transport/ktls"
 )
 
-var doctorVerb = verb.Verb{Name: "doctor", Usage: verb.JudgedResources, Run: run(command.doctor), Example: "doctor",
+var doctorVerb = verb.Verb{Name: "doctor", Usage: verb.CheckedResources, Run: run(command.doctor), Example: "doctor",
 	Options: []verb.Option{{Name: "json", Arg: getopt.Optional, Help: "Print the findings as JSON."}},
 	Help:    "check this machine, and say how to fix what is wrong; exit code 0 is OK, 1 a warning, 2 critical"}
 
@@ -178,12 +178,12 @@ func portFindings(targets []verb.Local, running []control.Resource) (findings []
 	}
 	tried := make([]machine.Finding, len(tries))
 	var wg sync.WaitGroup
-	places := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, atOnce)
 	for i, try := range tries {
-		places <- struct{}{}
+		slots <- struct{}{}
 		wg.Go(func() {
 			tried[i] = try()
-			<-places
+			<-slots
 		})
 	}
 	wg.Wait()
@@ -229,7 +229,7 @@ func certificateFindings(targets []verb.Local, running []control.Resource) (find
 	}
 	credentials, err := ktls.Load(ktls.Keys{}, ktls.ConfigFiles...)
 	if err == nil {
-		err = credentials.Foresee(nil, "", time.Now())
+		err = credentials.Predict(nil, "", time.Now())
 	}
 	if err != nil {
 		return problem(true, renew, "This node's certificates cannot be used: %v.", err)

@@ -28,16 +28,16 @@ import (
 
 // This file gathers what package health needs to judge the resources of this node, and judges what concerns the node as a whole.
 
-// judgement is one look at this node.
-type judgement struct {
+// evaluation is one look at this node.
+type evaluation struct {
 	*verb.Call
 	conf     verb.Config
 	starting map[string]bool // The units that systemd has not finished starting.
 }
 
-// judge makes the report of this node on some resources, or on all. With a salt it adds their settings.
-func (c command) judge(names []string, salt string) health.NodeReport {
-	answer := c.judgeResources(names, salt)
+// evaluate makes the report of this node on some resources, or on all. With a salt it adds their settings.
+func (c command) evaluate(names []string, salt string) health.NodeReport {
+	answer := c.evaluateResources(names, salt)
 	problems := notifyfile.Problems()
 	for _, text := range problems {
 		answer.AddProblem(health.Warning, text)
@@ -48,15 +48,15 @@ func (c command) judge(names []string, salt string) health.NodeReport {
 	return answer
 }
 
-func (c command) judgeResources(names []string, salt string) health.NodeReport {
-	j := judgement{Call: c.Call, starting: systemd.Starting()}
+func (c command) evaluateResources(names []string, salt string) health.NodeReport {
+	j := evaluation{Call: c.Call, starting: systemd.Starting()}
 	var confErr error
 	var loading sync.WaitGroup
 	loading.Go(func() { j.conf, confErr = c.LoadConfig() }) // With many resources both take their time.
 	resources, daemonErr := client.ExamineNamed(names...)
 	loading.Wait()
 	answer := health.NodeReport{Node: j.conf.Node, Problems: []string{}, Commands: []health.Command{}, Resources: []health.Report{}}
-	j.judgeConfiguration(&answer, confErr, len(resources))
+	j.checkConfiguration(&answer, confErr, len(resources))
 	if release.IsRefusal(daemonErr) {
 		answer.AddProblem(health.Warning, "Nothing was checked, because "+daemonErr.Error()+". Until then only 'urbdadm status' shows the state of the resources.")
 		answer.Summary = "The state of the resources is not known."
@@ -80,17 +80,17 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 	compare, files := j.comparer(resources, confErr), storedFiles(resources)
 	for i := range resources {
 		r, t := &resources[i], j.conf.Local(resources[i].Name)
-		in := health.Context{Node: j.conf.Node, Now: time.Now(), File: compare(r.Name), Service: health.ServiceOf(r.Name), Backup: farcopy.Look(r.Name),
+		in := health.Context{Node: j.conf.Node, Now: time.Now(), File: compare(r.Name), Service: health.ServiceOf(r.Name), Backup: farcopy.Read(r.Name),
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		in.DamagedFiles, in.Rescued, in.DamagedSnapshots = files[r.Name].damaged, files[r.Name].rescued, files[r.Name].snapshots
 		in.Repositories = files[r.Name].repositories
-		in.NewStart = files[r.Name].newStart
+		in.PendingSetup = files[r.Name].pendingSetup
 		in.IsInMaintenance = servicefile.ReadMove(r.Name).Maintenance() != ""
 		if in.Service != nil {
 			in.Service.IsStarting = j.starting["urbd-promoter@"+r.Name+".service"]
 		}
-		report := health.Judge(r, in)
+		report := health.Evaluate(r, in)
 		if j.isBooting(r.Name) && r.Info.Role != genl.RolePrimary { // What a Primary's applications suffer has to be told.
 			report = health.Booting(j.conf.Node, r.Name)
 		}
@@ -103,7 +103,7 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 		}
 	}
 	answer.Resources = append(answer.Resources, j.notUp(names, resources)...)
-	answer.SumUp()
+	answer.Summarize()
 	if len(answer.Problems) > 0 {
 		answer.Summary = "The configuration is wrong. " + answer.Summary
 	}
@@ -118,8 +118,8 @@ func (c command) judgeResources(names []string, salt string) health.NodeReport {
 	return answer
 }
 
-// judgeConfiguration adds what is wrong with the configuration as a whole. up is the number of resources that run.
-func (j judgement) judgeConfiguration(answer *health.NodeReport, err error, up int) {
+// checkConfiguration adds what is wrong with the configuration as a whole. up is the number of resources that run.
+func (j evaluation) checkConfiguration(answer *health.NodeReport, err error, up int) {
 	isOurs := func(r *config.Resource) bool { return j.conf.HostOf(r) != nil }
 	switch {
 	case errors.Is(err, os.ErrPermission) && up > 0: // Each resource says that it was not compared.
@@ -135,7 +135,7 @@ func (j judgement) judgeConfiguration(answer *health.NodeReport, err error, up i
 
 // comparer returns a function that holds a running resource against the configuration. The function returns nil on a
 // node that has none, or one that is wrong as a whole.
-func (j judgement) comparer(resources []control.Resource, confErr error) func(name string) *health.Comparison {
+func (j evaluation) comparer(resources []control.Resource, confErr error) func(name string) *health.Comparison {
 	unknown := func(err error) func(string) *health.Comparison {
 		return func(string) *health.Comparison { return &health.Comparison{WhyUnknown: err.Error()} }
 	}
@@ -158,7 +158,7 @@ func (j judgement) comparer(resources []control.Resource, confErr error) func(na
 	return compare
 }
 
-func (j judgement) addSettings(answer *health.NodeReport, r *control.Resource, t verb.Local, salt string) {
+func (j evaluation) addSettings(answer *health.NodeReport, r *control.Resource, t verb.Local, salt string) {
 	own, nodes := j.conf.Node, []string(nil)
 	if t.Res != nil {
 		own = t.Host.Name
@@ -187,7 +187,7 @@ func daemonProblem(err error) string {
 }
 
 // notUp returns the reports of the named resources that are not up. Without names it goes by the configuration.
-func (j judgement) notUp(names []string, resources []control.Resource) (reports []health.Report) {
+func (j evaluation) notUp(names []string, resources []control.Resource) (reports []health.Report) {
 	isUp, isPrimary := map[string]bool{}, map[string]bool{}
 	for i := range resources {
 		isUp[resources[i].Name], isPrimary[resources[i].Name] = true, resources[i].Info.Role == genl.RolePrimary
@@ -211,9 +211,9 @@ func (j judgement) notUp(names []string, resources []control.Resource) (reports 
 	return reports
 }
 
-func (j judgement) isBooting(name string) bool { return j.starting["urbd@"+name+".service"] }
+func (j evaluation) isBooting(name string) bool { return j.starting["urbd@"+name+".service"] }
 
-func (j judgement) down(name string, level health.Level) health.Report {
+func (j evaluation) down(name string, level health.Level) health.Report {
 	if j.isBooting(name) {
 		return health.Booting(j.conf.Node, name)
 	}
@@ -237,7 +237,7 @@ func (j judgement) down(name string, level health.Level) health.Report {
 }
 
 // renamedFrom returns the name of a host of the resource that has an address of this machine, or "".
-func (j judgement) renamedFrom(res *config.Resource) string {
+func (j evaluation) renamedFrom(res *config.Resource) string {
 	for _, h := range res.Machines() {
 		// Every machine has the loopback address, behind which a proxy may listen.
 		if ip := net.ParseIP(h.Address.Addr); ip != nil && !ip.IsLoopback() && j.conf.IsLocal(h.Address) {
@@ -262,7 +262,7 @@ func peerDisk(t verb.Local, peer string, volume uint32) string {
 
 // configNotes are the remarks about the configuration, such as options without effect, that may
 // concern a resource: all but those in files that hold only other resources.
-func (j judgement) configNotes(t verb.Local) (notes []string) {
+func (j evaluation) configNotes(t verb.Local) (notes []string) {
 	if t.Res == nil {
 		return nil
 	}

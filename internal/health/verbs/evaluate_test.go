@@ -31,7 +31,7 @@ func configOfAlpha(t *testing.T, text string) verb.Config {
 }
 
 func TestStackedResourceIsMissedOnThePrimaryBelowIt(t *testing.T) {
-	j := judgement{conf: configOfAlpha(t, `
+	j := evaluation{conf: configOfAlpha(t, `
 resource r0 { device minor 1; disk /dev/x; meta-disk internal;
 	on alpha { node-id 0; address 192.0.2.1:1; } on beta { node-id 1; address 192.0.2.2:1; } }
 resource upper { device minor 2;

@@ -13,7 +13,6 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
@@ -22,13 +21,14 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/votes"
 	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
 // This file reads the stored files of the resources, so that damage shows before a restart needs them.
 
-// filePatience is how long that may take, because a file system may hang. The files that are not read by then are not judged.
-const filePatience = 2 * time.Second
+// fileTimeout is how long that may take, because a file system may hang. The files that are not read by then are not judged.
+const fileTimeout = 2 * time.Second
 
 // The daemon alone knows the keys of these two, so only their checksums are looked at.
 var (
@@ -43,26 +43,26 @@ type filesOfResource struct {
 
 	snapshots    []string // Those that were seen damaged.
 	repositories map[string]farcopy.Findings
-	newStart     health.NewStart
+	pendingSetup health.PendingSetup
 }
 
 // checks reads the file of each row that the daemon or a unit would read later. Votes are read with their sightings. The
 // files of a service and of a schedule have findings of their own.
-var checks = map[*kept.Row]func(kept.File) []error{
-	kept.Vote:         func(f kept.File) []error { return votes.Check(f.Path) },
-	kept.Copies:       func(f kept.File) []error { return kept.CheckCopies(f.Path) },
-	kept.Promoter:     func(f kept.File) []error { return servicefile.CheckRunFiles(f.Resource) },
-	kept.BackupStatus: func(f kept.File) []error { return farcopy.CheckStatus(f.Resource) },
-	kept.Place:        func(f kept.File) []error { return errorOf(farcopy.ReadHome(f.Resource)) },
-	kept.Inventory:    func(f kept.File) []error { return errorOf(farcopy.ReadFindings(f.Resource)) },
-	kept.Names:        func(f kept.File) []error { return []error{kept.CheckNames(f.Path)} },
-	kept.Handlers:     func(f kept.File) []error { return []error{lasthandlers.Check(folders.Run, f.Resource)} },
-	kept.Journal:      func(f kept.File) []error { return []error{journalFile.ReadPart(f.Path, &struct{}{})} },
-	kept.ScrubRecord:  func(f kept.File) []error { return []error{scrubFile.ReadPart(f.Path, &struct{}{})} },
-	kept.Verifies:     func(f kept.File) []error { return errorOf(verifies.Load(f.Path)) },
-	kept.History:      func(f kept.File) []error { return errorOf(servicefile.ReadHistory(f.Resource)) },
-	kept.DiskSize:     func(f kept.File) []error { return errorOf(lastknown.Read(f.Minor, folders.VarLib)) },
-	kept.Disk: func(f kept.File) []error {
+var checks = map[*statefile.Row]func(statefile.File) []error{
+	statefile.Vote:         func(f statefile.File) []error { return votes.Check(f.Path) },
+	statefile.Copies:       func(f statefile.File) []error { return statefile.CheckCopies(f.Path) },
+	statefile.Promoter:     func(f statefile.File) []error { return servicefile.CheckRunFiles(f.Resource) },
+	statefile.BackupStatus: func(f statefile.File) []error { return farcopy.CheckStatus(f.Resource) },
+	statefile.Destination:  func(f statefile.File) []error { return errorOf(farcopy.ReadDestination(f.Resource)) },
+	statefile.Inventory:    func(f statefile.File) []error { return errorOf(farcopy.ReadFindings(f.Resource)) },
+	statefile.Names:        func(f statefile.File) []error { return []error{statefile.CheckNames(f.Path)} },
+	statefile.Handlers:     func(f statefile.File) []error { return []error{lasthandlers.Check(folders.Run, f.Resource)} },
+	statefile.Journal:      func(f statefile.File) []error { return []error{journalFile.ReadPart(f.Path, &struct{}{})} },
+	statefile.ScrubRecord:  func(f statefile.File) []error { return []error{scrubFile.ReadPart(f.Path, &struct{}{})} },
+	statefile.Verifies:     func(f statefile.File) []error { return errorOf(verifies.Load(f.Path)) },
+	statefile.History:      func(f statefile.File) []error { return errorOf(servicefile.ReadHistory(f.Resource)) },
+	statefile.DiskSize:     func(f statefile.File) []error { return errorOf(lastknown.Read(f.Minor, folders.VarLib)) },
+	statefile.Disk: func(f statefile.File) []error {
 		return []error{knowndisks.Open(folders.VarLib).Check(knowndisks.Volume{Resource: f.Resource, NodeID: uint32(f.Node), Number: uint32(f.Volume)})}
 	},
 }
@@ -73,19 +73,19 @@ func errorOf[T any](_ T, err error) []error { return []error{err} }
 func storedFiles(resources []control.Resource) map[string]filesOfResource {
 	found := make(chan filesOfResource, len(resources))
 	go func() {
-		files := kept.Usual().Find("", func(r *kept.Row) bool { return checks[r] != nil })
+		files := statefile.Usual().Find("", func(r *statefile.Row) bool { return checks[r] != nil })
 		for i := range resources {
-			saved, damaged := rescued.Summaries(kept.Resyncs.Path(folders.VarLib, resources[i].Name))
+			saved, damaged := rescued.Summaries(statefile.Resyncs.Path(folders.VarLib, resources[i].Name))
 			of := filesOfResource{damaged: append(refusals(&resources[i], files), damaged...), rescued: saved}
-			if home, _ := farcopy.ReadHome(resources[i].Name); home != nil { // A damaged file is among the refusals.
+			if home, _ := farcopy.ReadDestination(resources[i].Name); home != nil { // A damaged file is among the refusals.
 				of.snapshots = home.Damaged
 			}
 			of.repositories, _ = farcopy.ReadFindings(resources[i].Name) // So is this one.
-			of.newStart = newStartOf(resources[i].Name)
+			of.pendingSetup = pendingSetupOf(resources[i].Name)
 			found <- of
 		}
 	}()
-	all, late := map[string]filesOfResource{}, time.After(filePatience)
+	all, late := map[string]filesOfResource{}, time.After(fileTimeout)
 	for i := range resources {
 		select {
 		case all[resources[i].Name] = <-found:
@@ -116,16 +116,16 @@ func refreshInventories(resources []control.Resource) {
 	}
 }
 
-func newStartOf(resource string) health.NewStart {
-	isDue := func(row *kept.Row) bool {
+func pendingSetupOf(resource string) health.PendingSetup {
+	isDue := func(row *statefile.Row) bool {
 		_, err := os.Stat(row.Path(folders.VarLib, resource))
 		return err == nil
 	}
-	return health.NewStart{LacksBackup: isDue(kept.BackupDue) && farcopy.Look(resource) == nil, LacksMessages: isDue(kept.MessagesDue) && !notifyfile.Exists()}
+	return health.PendingSetup{LacksBackup: isDue(statefile.BackupDue) && farcopy.Read(resource) == nil, LacksMessages: isDue(statefile.MessagesDue) && !notifyfile.Exists()}
 }
 
 // refusals reads those of the files that a running resource would use.
-func refusals(r *control.Resource, files []kept.File) (errs []error) {
+func refusals(r *control.Resource, files []statefile.File) (errs []error) {
 	for _, f := range files {
 		isUsed := f.Resource == r.Name && f.Volume < 0
 		for i := range r.Devices {
@@ -141,9 +141,9 @@ func refusals(r *control.Resource, files []kept.File) (errs []error) {
 
 // strayFiles returns a note for each resource that has lasting files here, and is neither up nor configured.
 func strayFiles(exists func(resource string) bool) (notes []string) {
-	found := make(chan []kept.File, 1)
+	found := make(chan []statefile.File, 1)
 	go func() {
-		found <- kept.Usual().Find("", func(r *kept.Row) bool { return r.Root != kept.Run && r.AtRename != kept.Unmoved })
+		found <- statefile.Usual().Find("", func(r *statefile.Row) bool { return r.Root != statefile.Run && r.AtRename != statefile.Unmoved })
 	}()
 	paths := map[string][]string{}
 	select {
@@ -153,7 +153,7 @@ func strayFiles(exists func(resource string) bool) (notes []string) {
 				paths[f.Resource] = append(paths[f.Resource], f.Path)
 			}
 		}
-	case <-time.After(filePatience):
+	case <-time.After(fileTimeout):
 	}
 	for _, name := range slices.Sorted(maps.Keys(paths)) {
 		notes = append(notes, fmt.Sprintf("This node has no resource %s, and still has these files of it: %s. "+

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-var healthVerb = verb.Verb{Name: "health", Usage: verb.JudgedResources, Run: run(command.health), Example: "health r0",
+var healthVerb = verb.Verb{Name: "health", Usage: verb.CheckedResources, Run: run(command.health), Example: "health r0",
 	Options: []verb.Option{
 		{Name: "all-nodes", Arg: getopt.None, Help: "Ask all nodes through ssh, and compare the settings that must be equal."},
 		{Name: "watch", Arg: getopt.None, Help: "With --all-nodes, ask again every two seconds."},
@@ -25,7 +25,7 @@ func (c command) health() int {
 		c.UsageError(errors.New("--watch needs --all-nodes: add it, or watch this node with 'urbdadm status --watch'"))
 		return verb.ExitNotKnown
 	}
-	answer := c.judge(c.NamedResources(), c.Last("settings"))
+	answer := c.evaluate(c.NamedResources(), c.Last("settings"))
 	switch {
 	case c.Has("quiet") && answer.Level == health.OK:
 	case c.Has("json"):

@@ -17,33 +17,33 @@ import (
 // A read of a hung disk cannot be interrupted, and the process that has issued it cannot end, not even by SIGKILL.
 // So doctor leaves each read to a child. That child stays until the disk answers, and doctor does not wait for it.
 
-var lookAtDiskVerb = verb.Verb{Name: "look-at-disk", IsExpert: true, Run: run(command.lookAtDisk), Usage: "DEVICE",
+var inspectDiskVerb = verb.Verb{Name: "look-at-disk", IsExpert: true, Run: run(command.inspectDisk), Usage: "DEVICE",
 	Help: "read the start of a lower disk for doctor, which runs this command", Example: "look-at-disk /dev/sdb"}
 
-// diskPatience is how long a lower disk may take for one read.
-const diskPatience = 5 * time.Second
+// diskTimeout is how long a lower disk may take for one read.
+const diskTimeout = 5 * time.Second
 
-// diskLook is what the child prints.
-type diskLook struct {
+// diskReport is what the child prints.
+type diskReport struct {
 	Disk  machine.LowerDisk `json:"Disk"`
 	Error string            `json:"Error"`
 }
 
-func (c command) lookAtDisk() int {
+func (c command) inspectDisk() int {
 	if len(c.Words) != 1 || c.Words[0] == "" || c.Words[0][0] != '/' {
 		return c.UsageError(errors.New("look-at-disk takes one device: give its whole path"))
 	}
-	disk, err := machine.LookAtDisk(c.Words[0])
-	look := diskLook{Disk: disk}
+	disk, err := machine.InspectDisk(c.Words[0])
+	report := diskReport{Disk: disk}
 	if err != nil {
-		look.Error = err.Error()
+		report.Error = err.Error()
 	}
-	c.PrintJSON(look)
+	c.PrintJSON(report)
 	return 0
 }
 
-// lookAtDiskInChild is machine.LookAtDisk that gives up after diskPatience.
-func lookAtDiskInChild(path string) (machine.LowerDisk, error) {
+// inspectDiskInChild is machine.InspectDisk that gives up after diskTimeout.
+func inspectDiskInChild(path string) (machine.LowerDisk, error) {
 	unread := machine.LowerDisk{Names: []string{path}}
 	whole, err := filepath.Abs(path)
 	if err != nil {
@@ -60,22 +60,22 @@ func lookAtDiskInChild(path string) (machine.LowerDisk, error) {
 	go func() { ended <- child.Wait() }()
 	select {
 	case err = <-ended:
-	case <-time.After(diskPatience):
+	case <-time.After(diskTimeout):
 		_ = child.Process.Kill() // It may have ended just now.
-		return unread, fmt.Errorf("%s does not answer within %v", path, diskPatience)
+		return unread, fmt.Errorf("%s does not answer within %v", path, diskTimeout)
 	}
-	var look diskLook
-	if err = errors.Join(err, jsonform.Unmarshal(out.Bytes(), &look)); err != nil {
+	var report diskReport
+	if err = errors.Join(err, jsonform.Unmarshal(out.Bytes(), &report)); err != nil {
 		return unread, fmt.Errorf("the process that was to read %s: %w", path, err)
 	}
-	if look.Error != "" {
-		return look.Disk, errors.New(look.Error)
+	if report.Error != "" {
+		return report.Disk, errors.New(report.Error)
 	}
-	return look.Disk, nil
+	return report.Disk, nil
 }
 
 // lowerDisks reads the disks of all targets. It reads several at once, so that the disks of one hung controller do
-// not each take their own diskPatience.
+// not each take their own diskTimeout.
 func lowerDisks(targets []verb.Local) (disks []machine.LowerDisk, unreadable []machine.Finding) {
 	const atOnce = 16
 	var volumes, paths []string
@@ -89,12 +89,12 @@ func lowerDisks(targets []verb.Local) (disks []machine.LowerDisk, unreadable []m
 	disks = make([]machine.LowerDisk, len(paths))
 	errs := make([]error, len(paths))
 	var wg sync.WaitGroup
-	places := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, atOnce)
 	for i, path := range paths {
-		places <- struct{}{}
+		slots <- struct{}{}
 		wg.Go(func() {
-			disks[i], errs[i] = lookAtDiskInChild(path)
-			<-places
+			disks[i], errs[i] = inspectDiskInChild(path)
+			<-slots
 		})
 	}
 	wg.Wait()

@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-var mayStopVerb = verb.Verb{Name: "may-stop", Usage: verb.JudgedResources, Run: run(command.mayStop), Example: "may-stop --wait",
+var mayStopVerb = verb.Verb{Name: "may-stop", Usage: verb.CheckedResources, Run: run(command.mayStop), Example: "may-stop --wait",
 	Options: []verb.Option{
 		{Name: "wait", Arg: getopt.Optional, Help: "Wait until this node may be stopped."},
 		{Name: "json", Arg: getopt.Optional, Help: "Print the answer as JSON."}},
@@ -40,7 +40,7 @@ type stopAnswer struct {
 func (c command) mayStop() int {
 	var said time.Time
 	for {
-		answer, err := c.judgeStop(c.NamedResources())
+		answer, err := c.evaluateStop(c.NamedResources())
 		switch {
 		case err != nil && (said.IsZero() || !errors.Is(err, netlink.ErrNoDaemon) && !errors.Is(err, netlink.ErrGone) && !errors.Is(err, client.ErrSilent)):
 			fmt.Fprintf(c.Err, "It is not known whether this node may be stopped: %v\n", err)
@@ -62,7 +62,7 @@ func (c command) mayStop() int {
 	}
 }
 
-func (c command) judgeStop(names []string) (stopAnswer, error) {
+func (c command) evaluateStop(names []string) (stopAnswer, error) {
 	answer := stopAnswer{Harms: []health.Harm{}, Notes: []string{}}
 	running, err := client.ExamineNamed(names...)
 	if err != nil {

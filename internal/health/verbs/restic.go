@@ -17,8 +17,8 @@ func resticFinding(targets []verb.Local) machine.Finding {
 		return machine.Fine("restic", "restic %s and FUSE work, so backups can be encrypted and can go to a cloud.", version)
 	}
 	isUsed := slices.ContainsFunc(targets, func(t verb.Local) bool {
-		h, _, _ := farcopy.HomeOf(t.Res.Name) // health tells of a damaged file.
-		return h != nil && strings.HasPrefix(h.Place, farcopy.ResticPrefix)
+		h, _, _ := farcopy.DestinationOf(t.Res.Name) // health tells of a damaged file.
+		return h != nil && strings.HasPrefix(h.Location, farcopy.ResticPrefix)
 	})
 	if !isUsed {
 		return machine.Fine("restic", "No resource stores in restic. That would not work yet, because %v.", err)

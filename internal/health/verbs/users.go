@@ -18,12 +18,12 @@ import (
 
 // This file says who uses the volumes of a resource.
 
-// holderPatience is how long the search for the users of a block device may take. It looks at the
+// holderTimeout is how long the search for the users of a block device may take. It looks at the
 // files of all processes, and one of those may hang.
-const holderPatience = 3 * time.Second
+const holderTimeout = 3 * time.Second
 
 func holderNotes(r *control.Resource) (notes []string) {
-	service, status, _ := servicefile.Look(r.Name) // The findings tell of a file that cannot be read.
+	service, status, _ := servicefile.Load(r.Name) // The findings tell of a file that cannot be read.
 	if status == nil || status.Phase != servicefile.Running || r.Info.Role != genl.RolePrimary {
 		service = nil // Whoever holds up a start or a stop is worth a search.
 	}
@@ -67,7 +67,7 @@ func blockDeviceUsers(minor uint32) string {
 	select {
 	case names := <-found:
 		return names
-	case <-time.After(holderPatience):
+	case <-time.After(holderTimeout):
 		return ""
 	}
 }

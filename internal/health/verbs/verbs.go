@@ -4,7 +4,7 @@ package verbs
 import "github.com/urbd/urbd/internal/verb"
 
 // All are the verbs of this feature.
-var All = []verb.Verb{healthVerb, mayStopVerb, doctorVerb, lookAtDiskVerb}
+var All = []verb.Verb{healthVerb, mayStopVerb, doctorVerb, inspectDiskVerb}
 
 // command is one run of one of them.
 type command struct{ *verb.Call }

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/notify/sender"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 	"github.com/urbd/urbd/scripts/test/native"
@@ -22,9 +22,9 @@ import (
 func TestMain(m *testing.M) { native.Main(m) }
 
 const (
-	patience = 90 * time.Second
-	token    = "s3cr3t-t0ken"
-	address  = "127.0.0.1:8025"
+	timeout = 90 * time.Second
+	token   = "s3cr3t-t0ken"
+	address = "127.0.0.1:8025"
 
 	hasNoMessages = "if systemctl is-enabled urbd-notify || systemctl is-active urbd-notify || ls -R /etc/urbd.d /var/lib/urbd /run/urbd | grep notify; then exit 1; fi"
 )
@@ -39,7 +39,7 @@ type inbox struct {
 }
 
 func (b *inbox) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var m teller.Message
+	var m sender.Message
 	if json.NewDecoder(r.Body).Decode(&m) != nil || r.URL.Path != "/"+token || b.refuses.Load() {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
@@ -74,7 +74,7 @@ func (b *inbox) with(text string) []string {
 
 func (b *inbox) await(text string) {
 	b.t.Helper()
-	lab.Eventually(b.t, patience, text, func() error {
+	lab.Eventually(b.t, timeout, text, func() error {
 		if len(b.with(text)) == 0 {
 			return fmt.Errorf("the inbox has %q", b.with(""))
 		}
@@ -85,7 +85,7 @@ func (b *inbox) await(text string) {
 // says waits until a script has an exit code, and prints a text. The token must never be printed.
 func says(t *testing.T, m *servicelab.Machine, script string, code int, want string) {
 	t.Helper()
-	lab.Eventually(t, patience, m.Name+"# "+script, func() error {
+	lab.Eventually(t, timeout, m.Name+"# "+script, func() error {
 		text, status := m.TrySh(script)
 		if strings.Contains(text, token) {
 			t.Fatalf("%s prints the token:\n%s", script, text)
@@ -100,7 +100,7 @@ func says(t *testing.T, m *servicelab.Machine, script string, code int, want str
 // awaitBook waits until the entry of a topic has a key, in the book that a machine has in a folder.
 func awaitBook(t *testing.T, m *servicelab.Machine, folder, topic, key string) {
 	t.Helper()
-	lab.Eventually(t, patience, m.Name+": the book in "+folder, func() error {
+	lab.Eventually(t, timeout, m.Name+": the book in "+folder, func() error {
 		var book struct {
 			Ledgers map[string]struct{ Entries map[string]map[string]any }
 		}

@@ -22,8 +22,8 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -31,9 +31,9 @@ import (
 const Unit = "urbd-notify.service"
 
 // Path returns where a node has its settings.
-func Path() string { return kept.Notify.Path(folders.Etc) }
+func Path() string { return statefile.Notify.Path(folders.Etc) }
 
-func statusPath() string { return kept.NotifyStatus.Path(folders.Run) }
+func statusPath() string { return statefile.NotifyStatus.Path(folders.Run) }
 
 var (
 	settingsFile = stored.Kind{IsPrivate: true, IsIndented: true, Next: "Repeat the command 'notify' with all its options"}
@@ -169,13 +169,13 @@ func WriteStatus(lifetime time.Duration, failures []string) error {
 // RemoveStatus says that the unit has ended.
 func RemoveStatus() error { return atomicfile.RemoveVolatile(statusPath()) }
 
-func readStatus() (s status, isAtWork bool) {
+func readStatus() (s status, isRunning bool) {
 	err := statusFile.Read(statusPath(), &s)
 	return s, err == nil && sinceBoot() < s.Until
 }
 
-// IsAtWork reports whether the unit runs, and does not hang.
-func IsAtWork() bool {
+// IsRunning reports whether the unit runs, and does not hang.
+func IsRunning() bool {
 	_, is := readStatus()
 	return is
 }
@@ -188,8 +188,8 @@ func Problems() (problems []string) {
 	if _, err := Read(Path()); stored.IsRefused(err) {
 		return []string{fmt.Sprintf("This node sends no messages, because %v.", err)}
 	}
-	s, isAtWork := readStatus()
-	if !isAtWork {
+	s, isRunning := readStatus()
+	if !isRunning {
 		return []string{"This node sends no messages, because its unit for them does not run. Start it with 'systemctl restart urbd-notify'. If that fails, see 'journalctl -u urbd-notify'."}
 	}
 	for _, failure := range s.Failures {

@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 	"github.com/urbd/urbd/internal/notify"
 	"github.com/urbd/urbd/internal/notify/notifyfile"
-	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/notify/sender"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -107,7 +107,7 @@ func runNotifier(c *verb.Call) int {
 		}
 		return c.Report(err)
 	}
-	n := &notify.Notifier{Node: node, Period: teller.DefaultPeriod, Log: c.JournalLog(), Peers: func() []string {
+	n := &notify.Notifier{Node: node, Period: sender.DefaultPeriod, Log: c.JournalLog(), Peers: func() []string {
 		hosts, _ := hostsOf(c) // A wrong configuration is a finding, and this node tells of it alone.
 		return hosts[1:]
 	}}

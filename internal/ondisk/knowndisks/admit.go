@@ -63,11 +63,11 @@ type Kind int
 
 // These are the kinds of refusals.
 const (
-	OtherDisk    Kind = iota // The volume had another disk.
-	Anothers                 // The disk belongs to another volume, whose data a resync would destroy.
-	Written                  // Something else has written to the volume's disk.
-	MaybeWritten             // The volume's disk has probably been mounted directly. The administrator may know better.
-	DamagedNote              // It is not known which disk the volume had, or whose disk this is.
+	OtherDisk     Kind = iota // The volume had another disk.
+	OfOtherVolume             // The disk belongs to another volume, whose data a resync would destroy.
+	Written                   // Something else has written to the volume's disk.
+	MaybeWritten              // The volume's disk has probably been mounted directly. The administrator may know better.
+	DamagedNote               // It is not known which disk the volume had, or whose disk this is.
 )
 
 func (r *Refusal) Error() string { return r.Why }
@@ -98,7 +98,7 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 		now.Meta = c.Meta.part(fmt.Sprint("index ", int(index)))
 	}
 	own := b.read(c.Volume)
-	j := judge{Candidate: c, now: &now, hasNote: own != nil}
+	j := checker{Candidate: c, now: &now, hasNote: own != nil}
 	wasAccepted := now.Stamp>>48 == acceptedMark // That has overwritten the stamp, and may have been meant for another disk.
 	if own != nil && own.damage == nil && (own.Stamp == now.Stamp || wasAccepted && own.Meta.compare(now.Meta) == same) {
 		j.previous = own
@@ -131,7 +131,7 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 		}
 	}
 	a := &Admission{book: b}
-	stampIsShared := a.sortOut(&j)
+	stampIsShared := a.findObsoleteNotes(&j)
 	for _, n := range a.obsolete {
 		if n.volume.Resource != c.Volume.Resource && !c.isNew() && !a.IsRecognised {
 			a.Former, a.IsRecognised = n.volume.Resource, n == j.previous
@@ -166,7 +166,7 @@ func newStamp() uint64 {
 
 // findObsoleteNotes finds the notes of other volumes that the attach makes wrong. It returns true if a note remains
 // that has the candidate's stamp.
-func (a *Admission) sortOut(j *judge) (stampIsShared bool) {
+func (a *Admission) findObsoleteNotes(j *checker) (stampIsShared bool) {
 	for _, n := range j.others {
 		isAway := !j.HasDisk(n.volume)
 		meta := n.Meta.compare(j.now.Meta)
@@ -196,7 +196,7 @@ func (a *Admission) Remember() error {
 }
 
 // checker compares a candidate with the notes.
-type judge struct {
+type checker struct {
 	*Candidate
 	now      *note   // The note that the candidate would get.
 	hasNote  bool    // The volume has had a disk before, this one or another.
@@ -206,7 +206,7 @@ type judge struct {
 }
 
 // checkDamage refuses meta data that have been used, if a damaged note may have refused them. own is the volume's note.
-func (j *judge) checkDamage(own *note) error {
+func (j *checker) checkDamage(own *note) error {
 	doubt := fmt.Sprint("whether it is the disk of ", j.Volume)
 	if own == nil || own.damage == nil {
 		if own = j.damaged; own == nil || j.previous != nil {
@@ -219,18 +219,18 @@ func (j *judge) checkDamage(own *note) error {
 }
 
 // isAsBefore reports whether the volume's note describes the candidate, so that no other note matters.
-func (j *judge) isAsBefore() bool {
+func (j *checker) isAsBefore() bool {
 	p := j.previous
 	return p != nil && p.TakenBy == "" && p.Data.compare(j.now.Data) != different && p.Meta.compare(j.now.Meta) != different
 }
 
-func (j *judge) sharesDisk(n *note) bool {
+func (j *checker) sharesDisk(n *note) bool {
 	return n.Data.compare(j.now.Data) == same || n.Meta.compare(j.now.Meta) == same
 }
 
 // findPreviousName recognises a volume that was renamed in the configuration while it was down, or whose node has another
 // id. A volume that is still configured has a minor of its own, so the same minor means that the old name is gone.
-func (j *judge) findPreviousName() {
+func (j *checker) findPreviousName() {
 	i := slices.IndexFunc(j.others, func(n *note) bool {
 		return n.Stamp == j.now.Stamp && (n.Minor == j.Minor || n.volume.Resource == j.Volume.Resource && n.volume.Number == j.Volume.Number)
 	})
@@ -240,7 +240,7 @@ func (j *judge) findPreviousName() {
 }
 
 // check refuses meta data that have been used, if they or the data disk are not the volume's.
-func (j *judge) check() error {
+func (j *checker) check() error {
 	if j.previous == nil {
 		return j.checkOwner()
 	}
@@ -258,20 +258,20 @@ func (j *judge) check() error {
 }
 
 // checkOwner refuses a disk that is known as another volume's. A clone of such a disk is not.
-func (j *judge) checkOwner() error {
+func (j *checker) checkOwner() error {
 	for _, n := range j.others {
 		if n == j.previous || j.HasDisk(n.volume) {
 			continue
 		}
 		if path := j.diskOf(n); path != "" {
-			return &Refusal{j.Volume, fmt.Sprintf("%s is not the disk of %v: this node knows it as the disk of %v", path, j.Volume, n.volume), Anothers}
+			return &Refusal{j.Volume, fmt.Sprintf("%s is not the disk of %v: this node knows it as the disk of %v", path, j.Volume, n.volume), OfOtherVolume}
 		}
 	}
 	return nil
 }
 
 // diskOf returns the path of the candidate's disk that belongs to the volume of n, or "" if neither does.
-func (j *judge) diskOf(n *note) string {
+func (j *checker) diskOf(n *note) string {
 	hasStamp, meta := n.Stamp == j.now.Stamp, n.Meta.compare(j.now.Meta)
 	// Without an identity, the disk of the other volume looks like a clone of it. It counts as a clone only for a
 	// new volume, and under another path.
@@ -286,7 +286,7 @@ func (j *judge) diskOf(n *note) string {
 }
 
 // whyOtherData returns why the data disk is not the one that the meta data describe, or "" if nothing says so.
-func (j *judge) whyOtherData() (string, error) {
+func (j *checker) whyOtherData() (string, error) {
 	p := j.previous
 	data := p.Data.compare(j.now.Data)
 	if p.TakenBy != "" && data == same {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -56,11 +56,11 @@ type node struct {
 
 func newNode(t *testing.T) *node { return &node{T: t, book: Open(t.TempDir())} }
 
-func placeOf(data, meta *fakeDisk) mdfile.Place {
+func placeOf(data, meta *fakeDisk) mdfile.Location {
 	if data == meta {
-		return mdfile.Place{Device: meta, Placement: md.Internal, Capacity: diskBytes}
+		return mdfile.Location{Device: meta, Placement: md.Internal, Capacity: diskBytes}
 	}
-	return mdfile.Place{Device: meta, Placement: md.FlexExternal, Capacity: diskBytes}
+	return mdfile.Location{Device: meta, Placement: md.FlexExternal, Capacity: diskBytes}
 }
 
 // use makes new meta data, attaches the disks, writes to the volume and detaches them.
@@ -185,11 +185,11 @@ func TestNotesAreLostOrDamaged(t *testing.T) {
 		}
 		return n.book.read(Volume{Resource: "r2"}), nil
 	})
-	must(t, os.RemoveAll(kept.Disk.Folder(n.book.varLib)))
+	must(t, os.RemoveAll(statefile.Disk.Folder(n.book.varLib)))
 	n.admits("r1", b, b)
 }
 
 func rename(b *Book, from, to string) error {
 	defer b.Reread()
-	return kept.Roots{kept.VarLib: b.varLib}.Rename(from, to, nil)
+	return statefile.Roots{statefile.VarLib: b.varLib}.Rename(from, to, nil)
 }

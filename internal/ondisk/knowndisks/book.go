@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
@@ -65,7 +65,7 @@ type Book struct {
 func Open(varLib string) *Book { return &Book{varLib: varLib} }
 
 func (b *Book) file(v Volume) string {
-	return kept.Disk.Path(b.varLib, v.Resource, v.NodeID, v.Number)
+	return statefile.Disk.Path(b.varLib, v.Resource, v.NodeID, v.Number)
 }
 
 var noteFile = stored.Kind{IsPrivate: true, Next: "If the volume has its right disk attached, remove the file. Otherwise the next attach is refused"}
@@ -94,7 +94,7 @@ func (b *Book) Check(v Volume) error {
 func (b *Book) find(fits func(*note) bool) (found []*note) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if at := kept.LastRename(b.varLib); b.all == nil || !at.Equal(b.allAt) {
+	if at := statefile.LastRename(b.varLib); b.all == nil || !at.Equal(b.allAt) {
 		b.allAt = at
 		b.readAll()
 	}
@@ -108,7 +108,7 @@ func (b *Book) find(fits func(*note) bool) (found []*note) {
 
 func (b *Book) readAll() {
 	b.all = map[Volume]*note{}
-	for _, f := range kept.Disk.Find(b.varLib, "") {
+	for _, f := range statefile.Disk.Find(b.varLib, "") {
 		if n := b.read(Volume{f.Resource, uint32(f.Node), uint32(f.Volume)}); n != nil {
 			b.all[n.volume] = n
 		}
@@ -157,7 +157,7 @@ func (b *Book) write(n note) error {
 
 // makeDir makes the folder so that everybody may list it. noteFile would make a private one.
 func (b *Book) makeDir() error {
-	dir := kept.Disk.Folder(b.varLib)
+	dir := statefile.Disk.Folder(b.varLib)
 	if _, err := os.Stat(dir); err == nil {
 		return nil
 	}
@@ -205,7 +205,7 @@ func (b *Book) NoteUse(v Volume, sectors uint64, written []uint64) error {
 	if n == nil || n.damage != nil {
 		return nil
 	}
-	n.Sectors, n.Written = cmp.Or(sectors, n.Sectors), latestPlaces(written, n.Written)
+	n.Sectors, n.Written = cmp.Or(sectors, n.Sectors), latestOffsets(written, n.Written)
 	return b.write(*n)
 }
 
@@ -213,13 +213,13 @@ func (b *Book) NoteUse(v Volume, sectors uint64, written []uint64) error {
 // writes began, the newest first. The result, store, notes what was read. It is nil if these are not the disks of the volume.
 //
 // The two steps are apart so that the caller can give up on a disk that hangs.
-func (b *Book) Sample(v Volume, data io.ReaderAt, meta mdfile.Place, written []uint64) (store func() error, err error) {
+func (b *Book) Sample(v Volume, data io.ReaderAt, meta mdfile.Location, written []uint64) (store func() error, err error) {
 	f, err := mdfile.Open(meta)
 	n := b.read(v)
 	if err != nil || n == nil || n.damage != nil || n.Stamp != f.Super.DeviceUUID {
 		return nil, err
 	}
-	n.Written = latestPlaces(written, n.Written)
+	n.Written = latestOffsets(written, n.Written)
 	n.Contents = &contents{Meta: metaStateOf(f), Use: useOf(f)}
 	if n.Contents.Heads, err = samplesAt(data, f.Super.EffectiveSize.Bytes(), heads, headBytes); err != nil {
 		return nil, err

@@ -19,22 +19,22 @@ var superblocks = []uint64{0, 32 << 10, 64 << 10}
 
 // isOneCorruptBlock reports whether all changed samples are explained by one block that no mount would have written.
 // The disk must have checksums.
-func (j *judge) isRot(changed []extent) bool {
-	sums := j.MetaData.StoredSums()
+func (j *checker) isOneCorruptBlock(changed []extent) bool {
+	sums := j.MetaData.StoredChecksums()
 	var all []uint64
 	for _, e := range changed {
-		misfits, ok := j.misfitsIn(sums, e)
-		if !ok || len(misfits) != 1 {
+		mismatches, ok := j.mismatchesIn(sums, e)
+		if !ok || len(mismatches) != 1 {
 			return false
 		}
-		all = append(all, misfits...)
+		all = append(all, mismatches...)
 	}
 	return len(slices.Compact(all)) == 1 && !j.mayBeSuperblock(all[0])
 }
 
 // mismatchesIn returns the blocks of a range that have no matching checksum. A sample lies within one page of
 // checksums.
-func (j *judge) misfitsIn(sums *checksum.Plan, e extent) (misfits []uint64, ok bool) {
+func (j *checker) mismatchesIn(sums *checksum.Plan, e extent) (mismatches []uint64, ok bool) {
 	page := sums.StoredPage(e.from, func(block []byte, at uint64) bool {
 		_, err := j.Disk.ReadAt(block, int64(at))
 		return err == nil
@@ -47,19 +47,19 @@ func (j *judge) misfitsIn(sums *checksum.Plan, e extent) (misfits []uint64, ok b
 		sum := checksum.At(page, int(at%checksum.PageBytes/checksum.BlockBytes))
 		isEmpty := sum == checksum.Unknown && bytes.Count(block, []byte{0}) == len(block)
 		if !isEmpty && sum != checksum.Of(block) {
-			misfits = append(misfits, at)
+			mismatches = append(mismatches, at)
 		}
 	}
-	return misfits, true
+	return mismatches, true
 }
 
-func (j *judge) mayBeSuperblock(at uint64) bool {
+func (j *checker) mayBeSuperblock(at uint64) bool {
 	i := slices.IndexFunc(heads, func(head uint64) bool { return slices.Contains(superblocks, at-head) })
 	return i == 0 || i > 0 && j.mayBeContainer()
 }
 
 // mayBeContainer reports whether the disk begins with a partition table, LUKS or LVM, so that a file system may begin further in.
-func (j *judge) mayBeContainer() bool {
+func (j *checker) mayBeContainer() bool {
 	start := make([]byte, sampleBytes)
 	if _, err := j.Disk.ReadAt(start, 0); err != nil {
 		return true

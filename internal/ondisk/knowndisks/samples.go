@@ -46,15 +46,15 @@ func useOf(f *mdfile.File) use {
 
 // metaState tells whether meta data have been used or set back since a moment. apply-al does not change it.
 type metaState struct {
-	Generation uint64       `json:"Generation"`
-	Tally      actlog.Tally `json:"Tally"`
+	Generation uint64     `json:"Generation"`
+	ALSeq      actlog.Seq `json:"Tally"`
 	// Connected has a bit for each peer. Writes to hot extents do not raise the activity log's sequence number, so this
 	// field tells a snapshot of a running volume from the meta data that 'down' has left.
 	Connected uint32 `json:"Connected"`
 }
 
 func metaStateOf(f *mdfile.File) metaState {
-	s := metaState{Generation: f.Super.CurrentUUID &^ 1, Tally: f.Tally()}
+	s := metaState{Generation: f.Super.CurrentUUID &^ 1, ALSeq: f.ALSeq()}
 	for id, peer := range f.Super.Peers {
 		if peer.Flags&md.PeerConnected != 0 {
 			s.Connected |= 1 << id
@@ -80,18 +80,18 @@ func takeSample(disk io.ReaderAt, at uint64, size int) (sample, error) {
 // takeSamples reads blocks all over the first size bytes of a disk, and the blocks that were written last. Those are where a
 // sparse volume has data, and where an earlier copy of the disk differs.
 func takeSamples(disk io.ReaderAt, size uint64, written []uint64) ([]sample, error) {
-	places := slices.Clone(written)
+	offsets := slices.Clone(written)
 	for i := range uint64(spreadSamples) {
-		places = append(places, size/spreadSamples*i&^(sampleBytes-1))
+		offsets = append(offsets, size/spreadSamples*i&^(sampleBytes-1))
 	}
-	slices.Sort(places)
-	return samplesAt(disk, size, slices.Compact(places), sampleBytes)
+	slices.Sort(offsets)
+	return samplesAt(disk, size, slices.Compact(offsets), sampleBytes)
 }
 
 // samplesAt reads at those of the sorted offsets that lie within the first size bytes of a disk.
-func samplesAt(disk io.ReaderAt, size uint64, places []uint64, length int) ([]sample, error) {
+func samplesAt(disk io.ReaderAt, size uint64, offsets []uint64, length int) ([]sample, error) {
 	samples := []sample{}
-	for _, at := range places {
+	for _, at := range offsets {
 		if at+uint64(length) > size {
 			break
 		}
@@ -105,26 +105,26 @@ func samplesAt(disk io.ReaderAt, size uint64, places []uint64, length int) ([]sa
 }
 
 // latestOffsets joins two lists of written offsets, which both have the newest first, and drops the oldest.
-func latestPlaces(newer, older []uint64) (places []uint64) {
+func latestOffsets(newer, older []uint64) (offsets []uint64) {
 	for _, at := range slices.Concat(newer, older) {
-		if at &^= sampleBytes - 1; len(places) < maxWritten && !slices.Contains(places, at) {
-			places = append(places, at)
+		if at &^= sampleBytes - 1; len(offsets) < maxWritten && !slices.Contains(offsets, at) {
+			offsets = append(offsets, at)
 		}
 	}
-	return places
+	return offsets
 }
 
 // sampleMatch is the result of comparing a disk with samples.
-type likeness int
+type sampleMatch int
 
 const (
-	undecided likeness = iota // The samples are all zeroes, and so is the disk in their places.
+	undecided sampleMatch = iota // The samples are all zeroes, and so is the disk in their places.
 	equal
 	emptied // The disk has zeroes wherever the samples had data.
 	changed
 )
 
-func compareSamples(disk io.ReaderAt, samples []sample) (likeness, error) {
+func compareSamples(disk io.ReaderAt, samples []sample) (sampleMatch, error) {
 	var hadData, keepsData, differs bool
 	for _, then := range samples {
 		now, err := takeSample(disk, then.At, sampleBytes)

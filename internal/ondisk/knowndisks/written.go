@@ -11,14 +11,14 @@ import (
 
 // hasFinalSamples reports whether a note has samples that no DRBD or urbd can have outdated. Every attach by urbd drops the
 // samples. Kernel DRBD knows nothing of them, and may leave the state of the meta data as it is, but it clears LastUsedByUrbd.
-func (j *judge) hasFinalSamples(n *note) bool {
+func (j *checker) hasFinalSamples(n *note) bool {
 	return n.Contents != nil && n.Contents.Heads != nil && j.MetaData.Super.LastUsedByUrbd && n.Contents.Meta == metaStateOf(j.MetaData) &&
 		n.Contents.Use == useOf(j.MetaData)
 }
 
 // checkSamples refuses a disk whose samples have changed. accept-disk overrules that only for a disk with checksums,
 // whose changed blocks are then repaired like any corruption. Any other disk would go on differing from its peers.
-func (j *judge) checkSamples(n *note, isAccepted bool) error {
+func (j *checker) checkSamples(n *note, isAccepted bool) error {
 	if j.MetaData.Super.CurrentUUID&^1 == md.JustCreated {
 		return nil // The disk is no copy of anything yet, so it may be given its first data directly.
 	}
@@ -33,8 +33,8 @@ func (j *judge) checkSamples(n *note, isAccepted bool) error {
 			}
 		}
 	}
-	hasSums := j.MetaData.StoredSums() != nil && !j.external()
-	if len(changed) == 0 || hasSums && (isAccepted || j.isRot(changed)) {
+	hasSums := j.MetaData.StoredChecksums() != nil && !j.external()
+	if len(changed) == 0 || hasSums && (isAccepted || j.isOneCorruptBlock(changed)) {
 		return nil
 	}
 	refusal := &Refusal{Volume: j.Volume, Kind: Written,
@@ -46,7 +46,7 @@ func (j *judge) checkSamples(n *note, isAccepted bool) error {
 }
 
 // checkMounts refuses a disk without samples that has probably been mounted directly.
-func (j *judge) checkMounts(n *note) error {
+func (j *checker) checkMounts(n *note) error {
 	var sign string
 	switch {
 	case j.hasFinalSamples(n):

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -25,8 +25,8 @@ type entry struct {
 }
 
 type pages struct {
-	Peers         []entry `json:"peers"`
-	ExcusesSecret bool    `json:"excuses_secret,omitempty"`
+	Peers        []entry `json:"peers"`
+	WaivesSecret bool    `json:"excuses_secret,omitempty"`
 
 	// These two have a bit for each node-id.
 	Lost     uint32 `json:"lost,omitzero"`     // Its key may have been in a file that could not be read.
@@ -35,7 +35,7 @@ type pages struct {
 
 // A Book has the keys that one resource remembers of its peers.
 type Book struct {
-	home *kept.Home
+	home *statefile.Home
 
 	storing sync.Mutex // It is held while the file is written.
 
@@ -47,12 +47,12 @@ type Book struct {
 
 // Open reads the book of a resource. Without a file the book is empty. The book works also after an
 // error, and has lost the keys of all peers then.
-func Open(home *kept.Home) (*Book, error) {
+func Open(home *statefile.Home) (*Book, error) {
 	b := &Book{home: home}
 	if !home.Stores() {
 		return b, nil
 	}
-	err := home.Use(kept.Peers, func(path string) error { return bookFile.Read(path, &b.pages) })
+	err := home.Use(statefile.Peers, func(path string) error { return bookFile.Read(path, &b.pages) })
 	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return b, nil
 	}
@@ -62,10 +62,10 @@ func Open(home *kept.Home) (*Book, error) {
 
 // WaivesSecret reports whether the resource admits a peer that cannot be asked for the shared-secret. Only a file of
 // release 0.6 says so, for a resource that had such peers under 0.5. An upgrade must not disconnect such nodes.
-func (b *Book) ExcusesSecret() bool {
+func (b *Book) WaivesSecret() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.pages.ExcusesSecret
+	return b.pages.WaivesSecret
 }
 
 // NodeIDs returns a bit for the node-id of each peer whose key is known or lost.
@@ -150,13 +150,13 @@ func (b *Book) Store() error {
 	go func() {
 		b.storing.Lock()
 		defer b.storing.Unlock()
-		done <- b.home.Use(kept.Peers, b.write)
+		done <- b.home.Use(statefile.Peers, b.write)
 	}()
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(patience):
-		return fmt.Errorf("%s has not been written within %v", b.home.Path(kept.Peers), patience)
+	case <-time.After(fileTimeout):
+		return fmt.Errorf("%s has not been written within %v", b.home.Path(statefile.Peers), fileTimeout)
 	}
 }
 

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
-func newRoots(t *testing.T) kept.Roots {
-	return kept.Roots{kept.VarLib: filepath.Join(t.TempDir(), "lib"), kept.Run: filepath.Join(t.TempDir(), "run")}
+func newRoots(t *testing.T) statefile.Roots {
+	return statefile.Roots{statefile.VarLib: filepath.Join(t.TempDir(), "lib"), statefile.Run: filepath.Join(t.TempDir(), "run")}
 }
 
 func must(t *testing.T, errs ...error) {
@@ -23,24 +23,24 @@ func must(t *testing.T, errs ...error) {
 }
 
 // keyOfNewDaemon waits for the files however long they take.
-func keyOfNewDaemon(roots kept.Roots, whyVolatile string) ed25519.PrivateKey {
+func keyOfNewDaemon(roots statefile.Roots, whyVolatile string) ed25519.PrivateKey {
 	k := &OwnKey{Roots: roots, WhyVolatile: func(string) string { return whyVolatile }, OnError: func(error) {}}
-	k.look(nil, func() {})
+	k.check(nil, func() {})
 	return k.key
 }
 
 func TestKeyOutlastsTheLossOfEitherFolder(t *testing.T) {
 	roots := newRoots(t)
 	first := keyOfNewDaemon(roots, "")
-	path := kept.NodeKey.Path(roots[kept.VarLib])
+	path := statefile.NodeKey.Path(roots[statefile.VarLib])
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatal(info, err)
 	}
 	for i, lose := range []func() error{
-		func() error { return os.RemoveAll(roots[kept.VarLib]) },
-		func() error { return os.RemoveAll(roots[kept.Run]) },
+		func() error { return os.RemoveAll(roots[statefile.VarLib]) },
+		func() error { return os.RemoveAll(roots[statefile.Run]) },
 		func() error { return os.WriteFile(path, []byte("damage"), 0o600) },
-		func() error { return os.RemoveAll(roots[kept.Run]) },
+		func() error { return os.RemoveAll(roots[statefile.Run]) },
 	} {
 		must(t, lose())
 		if !first.Equal(keyOfNewDaemon(roots, "")) {
@@ -54,17 +54,17 @@ func TestNoKeyThatARebootWouldLose(t *testing.T) {
 	if keyOfNewDaemon(roots, "it lies on tmpfs") != nil {
 		t.Error("a key in a volatile folder")
 	}
-	must(t, os.Symlink("missing/folder", roots[kept.VarLib]))
+	must(t, os.Symlink("missing/folder", roots[statefile.VarLib]))
 	if keyOfNewDaemon(roots, "") != nil {
 		t.Error("a key that is not stored")
 	}
 }
 
 func TestBook(t *testing.T) {
-	home := kept.NewHome(newRoots(t), "r0")
+	home := statefile.NewHome(newRoots(t), "r0")
 	reopen := func(b *Book) *Book {
 		t.Helper()
-		must(t, home.Use(kept.Peers, b.write))
+		must(t, home.Use(statefile.Peers, b.write))
 		b, err := Open(home)
 		must(t, err)
 		return b
@@ -76,18 +76,18 @@ func TestBook(t *testing.T) {
 		t.Fatal("only another host may take the place of a known one")
 	}
 	must(t, home.Rename("r1", func(takeName func()) error { takeName(); return nil }))
-	if b = reopen(b); !first.Equal(b.Known(1, "beta")) || !second.Equal(b.Known(2, "delta")) || b.Known(2, "gamma") != nil || b.ExcusesSecret() {
+	if b = reopen(b); !first.Equal(b.Known(1, "beta")) || !second.Equal(b.Known(2, "delta")) || b.Known(2, "gamma") != nil || b.WaivesSecret() {
 		t.Fatalf("after a rename: %+v", b.pages)
 	}
 	b.Forget(1 << 1)
 	if b = reopen(b); b.NodeIDs() != 1<<2 {
 		t.Fatalf("after beta is forgotten: %+v", b.pages)
 	}
-	must(t, os.WriteFile(home.Path(kept.Peers), []byte("damage"), 0o644))
-	if b, err = Open(home); !stored.IsRefused(err) || b.Remember(1, "beta", second) || b.ExcusesSecret() {
+	must(t, os.WriteFile(home.Path(statefile.Peers), []byte("damage"), 0o644))
+	if b, err = Open(home); !stored.IsRefused(err) || b.Remember(1, "beta", second) || b.WaivesSecret() {
 		t.Fatalf("after damage: %+v, %v", b.pages, err)
 	}
-	must(t, home.Use(kept.Peers, b.write))
+	must(t, home.Use(statefile.Peers, b.write))
 	if b, _ = Open(home); !b.IsLost(1) {
 		t.Fatalf("after damage and a reboot: %+v", b.pages)
 	}

@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
 // fileTimeout is how long anybody waits for a file, because a file system may hang.
-const patience = 2 * time.Second
+const fileTimeout = 2 * time.Second
 
 var (
 	keyFile = stored.Kind{IsPrivate: true, Next: "It is written anew. If the peers then refuse this node, 'urbdadm health' there says what to do"}
@@ -30,20 +30,20 @@ type storedKey struct {
 // OwnKey is the key of this node. It has a copy in the run directory, so that a folder which is lost while the machine
 // runs costs the next daemon nothing.
 type OwnKey struct {
-	Roots       kept.Roots
+	Roots       statefile.Roots
 	WhyVolatile func(folder string) string // It returns "" for a folder that outlasts a reboot.
 	OnError     func(error)
 
-	mu      sync.Mutex
-	key     ed25519.PrivateKey
-	looking context.Context // It is nil unless the files are being checked. It ends when the check does, or after fileTimeout.
+	mu       sync.Mutex
+	key      ed25519.PrivateKey
+	checking context.Context // It is nil unless the files are being checked. It ends when the check does, or after fileTimeout.
 }
 
 // Await reads the key, and makes or restores its file if that is missing. If that takes long, it goes on after Await.
 func (k *OwnKey) Await(ctx context.Context) {
-	if _, looking := k.beginLook(); looking != nil {
+	if _, checking := k.beginCheck(); checking != nil {
 		select {
-		case <-looking.Done():
+		case <-checking.Done():
 		case <-ctx.Done():
 		}
 	}
@@ -52,7 +52,7 @@ func (k *OwnKey) Await(ctx context.Context) {
 // Latest returns the key without waiting, or nil if there is none so far. It also starts a check of the files, so a
 // node whose folder was slow, unreadable or not yet mounted has its key at a later call.
 func (k *OwnKey) Latest() ed25519.PrivateKey {
-	key, _ := k.beginLook()
+	key, _ := k.beginCheck()
 	return key
 }
 
@@ -64,9 +64,9 @@ func (k *OwnKey) WriteBack() error {
 	if !hasKey {
 		return nil
 	}
-	for looks := 0; ; looks++ {
-		_, err := readKey(keyFile, kept.NodeKey.Path(k.Roots[kept.VarLib]))
-		if err == nil || looks == 2 { // The first check may have begun before the loss.
+	for checks := 0; ; checks++ {
+		_, err := readKey(keyFile, statefile.NodeKey.Path(k.Roots[statefile.VarLib]))
+		if err == nil || checks == 2 { // The first check may have begun before the loss.
 			return err
 		}
 		k.Await(context.Background())
@@ -74,10 +74,10 @@ func (k *OwnKey) WriteBack() error {
 }
 
 // PublicKey returns the public key that a node has stored, or nil. It changes no file.
-func PublicKey(roots kept.Roots) ed25519.PublicKey {
-	key, err := readKey(keyFile, kept.NodeKey.Path(roots[kept.VarLib]))
+func PublicKey(roots statefile.Roots) ed25519.PublicKey {
+	key, err := readKey(keyFile, statefile.NodeKey.Path(roots[statefile.VarLib]))
 	if err != nil {
-		key, err = readKey(keyCopy, kept.NodeKeyCopy.Path(roots[kept.Run]))
+		key, err = readKey(keyCopy, statefile.NodeKeyCopy.Path(roots[statefile.Run]))
 	}
 	if err != nil {
 		return nil
@@ -87,20 +87,20 @@ func PublicKey(roots kept.Roots) ed25519.PublicKey {
 
 // beginCheck returns the key that is known now, and the context of the check that is under way. That is nil if the
 // daemon has no folder.
-func (k *OwnKey) beginLook() (ed25519.PrivateKey, context.Context) {
+func (k *OwnKey) beginCheck() (ed25519.PrivateKey, context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.looking == nil && k.Roots[kept.VarLib] != "" {
+	if k.checking == nil && k.Roots[statefile.VarLib] != "" {
 		var end context.CancelFunc
-		k.looking, end = context.WithTimeout(context.Background(), patience)
-		go k.look(k.key, end)
+		k.checking, end = context.WithTimeout(context.Background(), fileTimeout)
+		go k.check(k.key, end)
 	}
-	return k.key, k.looking
+	return k.key, k.checking
 }
 
-func (k *OwnKey) look(had ed25519.PrivateKey, end context.CancelFunc) {
+func (k *OwnKey) check(had ed25519.PrivateKey, end context.CancelFunc) {
 	defer end()
-	path, copyPath := kept.NodeKey.Path(k.Roots[kept.VarLib]), kept.NodeKeyCopy.Path(k.Roots[kept.Run])
+	path, copyPath := statefile.NodeKey.Path(k.Roots[statefile.VarLib]), statefile.NodeKeyCopy.Path(k.Roots[statefile.Run])
 	key, err := readKey(keyFile, path)
 	copied, _ := readKey(keyCopy, copyPath) // A copy that cannot be used is written again.
 	if err != nil {
@@ -116,7 +116,7 @@ func (k *OwnKey) look(had ed25519.PrivateKey, end context.CancelFunc) {
 	k.set(key)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.looking = nil
+	k.checking = nil
 }
 
 func (k *OwnKey) set(key ed25519.PrivateKey) {

@@ -10,7 +10,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/textfile"
 )
@@ -32,7 +32,7 @@ type Note struct {
 }
 
 func fileOf(runDir, resource string) string {
-	return kept.Handlers.Path(runDir, resource)
+	return statefile.Handlers.Path(runDir, resource)
 }
 
 // noteFile is private, because a handler's command line may hold a password.

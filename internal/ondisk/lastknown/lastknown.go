@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/signature"
 	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -37,7 +37,7 @@ func Of(f *mdfile.File, device string) (n Note, ok bool) {
 
 // File returns the path of the note of minor in dir.
 func File(dir string, minor int) string {
-	return kept.DiskSize.Path(dir, minor)
+	return statefile.DiskSize.Path(dir, minor)
 }
 
 // Write replaces the note of minor in dir, and makes the new note stable. It writes nothing if the note is unchanged,
@@ -102,7 +102,7 @@ func (e *UUIDError) Error() string {
 // Find looks for the meta data at the position where the note says that the device ended. p is the present position,
 // which has none, and why is the error that said so. Find returns why if the note does not help. A device that is
 // smaller than noted has lost its end, and Find returns an *md.Error of the kind Shrunk.
-func (n Note) Find(p mdfile.Place, device string, why error) (*mdfile.File, error) {
+func (n Note) Find(p mdfile.Location, device string, why error) (*mdfile.File, error) {
 	bad, isBad := errors.AsType[*md.Error](why)
 	if !isBad || bad.Problem == md.UnknownFeature || p.Placement != md.Internal && p.Placement != md.FlexInternal {
 		return nil, why

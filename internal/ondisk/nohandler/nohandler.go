@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -89,7 +89,7 @@ func saysAbsent(runDir, resource, handler string) *Note {
 	if noteFile.Read(fileIn(runDir), &n) != nil || !slices.Contains(n.Absent, handler) {
 		return nil
 	}
-	if config, err := os.Readlink(kept.ConfigLink.Path(runDir, resource)); err != nil || config != n.Config {
+	if config, err := os.Readlink(statefile.ConfigLink.Path(runDir, resource)); err != nil || config != n.Config {
 		return nil
 	}
 	return &n
@@ -111,7 +111,7 @@ func Holds(runDir, resource, handler string) bool {
 	if n == nil {
 		return false
 	}
-	if _, err := os.Lstat(kept.RepairLock.Path(runDir, resource)); handler == beforeResyncTarget && !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(statefile.RepairLock.Path(runDir, resource)); handler == beforeResyncTarget && !errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
 	for path, was := range n.Sources {

@@ -14,7 +14,7 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -45,7 +45,7 @@ type removal struct {
 }
 
 // read takes a missing file for an empty one.
-func read(home *kept.Home, row *kept.Row, kind stored.Kind, into any) error {
+func read(home *statefile.Home, row *statefile.Row, kind stored.Kind, into any) error {
 	if !home.Stores() {
 		return nil
 	}
@@ -56,7 +56,7 @@ func read(home *kept.Home, row *kept.Row, kind stored.Kind, into any) error {
 	return err
 }
 
-func write(home *kept.Home, row *kept.Row, kind stored.Kind, value any, isEmpty bool) error {
+func write(home *statefile.Home, row *statefile.Row, kind stored.Kind, value any, isEmpty bool) error {
 	if !home.Stores() {
 		return nil
 	}
@@ -69,24 +69,24 @@ func write(home *kept.Home, row *kept.Row, kind stored.Kind, value any, isEmpty 
 }
 
 // Nodes returns the nodes that were removed from a resource in their absence.
-func Nodes(home *kept.Home) ([]Node, error) {
+func Nodes(home *statefile.Home) ([]Node, error) {
 	var l list
-	if err := read(home, kept.RemovedNodes, listFile, &l); err != nil {
+	if err := read(home, statefile.RemovedNodes, listFile, &l); err != nil {
 		return nil, err
 	}
 	return l.Nodes, nil
 }
 
 // Add notes a node that is about to be removed. It replaces a file that cannot be read.
-func Add(home *kept.Home, n Node) error {
+func Add(home *statefile.Home, n Node) error {
 	nodes, _ := Nodes(home)
 	nodes = slices.DeleteFunc(nodes, func(o Node) bool { return o.Name == n.Name })
-	return write(home, kept.RemovedNodes, listFile, list{append(nodes, n)}, false)
+	return write(home, statefile.RemovedNodes, listFile, list{append(nodes, n)}, false)
 }
 
 // Readmit is for a peer that is being configured. A removed node of its name is a member again, and one that had its
 // address is no longer answered there.
-func Readmit(home *kept.Home, name string, address netip.Addr) error {
+func Readmit(home *statefile.Home, name string, address netip.Addr) error {
 	nodes, err := Nodes(home)
 	isAtAddress := func(p Path) bool { return p.Remote.Addr() == address }
 	if !slices.ContainsFunc(nodes, func(n Node) bool { return n.Name == name || slices.ContainsFunc(n.Paths, isAtAddress) }) {
@@ -96,19 +96,19 @@ func Readmit(home *kept.Home, name string, address netip.Addr) error {
 	for i := range nodes {
 		nodes[i].Paths = slices.DeleteFunc(nodes[i].Paths, isAtAddress)
 	}
-	return write(home, kept.RemovedNodes, listFile, list{nodes}, len(nodes) == 0)
+	return write(home, statefile.RemovedNodes, listFile, list{nodes}, len(nodes) == 0)
 }
 
 // By returns the peer that has told this node of its removal, or "".
-func By(home *kept.Home) (peer string, _ error) {
+func By(home *statefile.Home) (peer string, _ error) {
 	var r removal
-	if err := read(home, kept.RemovedBy, byFile, &r); err != nil {
+	if err := read(home, statefile.RemovedBy, byFile, &r); err != nil {
 		return "", err
 	}
 	return r.By, nil
 }
 
 // SetBy stores what By returns.
-func SetBy(home *kept.Home, peer string) error {
-	return write(home, kept.RemovedBy, byFile, removal{peer}, peer == "")
+func SetBy(home *statefile.Home, peer string) error {
+	return write(home, statefile.RemovedBy, byFile, removal{peer}, peer == "")
 }

@@ -19,13 +19,13 @@ type Signature struct {
 }
 
 // probeBytes is how much of the start of a device is read.
-const looked = 72 << 10
+const probeBytes = 72 << 10
 
 // Read recognises what is on a device of size bytes. ok is false if its start is
 // all zeroes.
 func Read(dev io.ReaderAt, size uint64) (s Signature, ok bool, err error) {
-	b := make([]byte, looked)
-	if _, err := dev.ReadAt(b[:min(looked, size&^4095)], 0); err != nil {
+	b := make([]byte, probeBytes)
+	if _, err := dev.ReadAt(b[:min(probeBytes, size&^4095)], 0); err != nil {
 		return s, false, fmt.Errorf("reading the start of the device: %w", err)
 	}
 	s, ok = recognise(b)

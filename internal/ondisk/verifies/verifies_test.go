@@ -3,12 +3,12 @@ package verifies
 import (
 	"testing"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
 
 func TestDamagedFile(t *testing.T) {
-	file := kept.Verifies.Path(t.TempDir(), "r0")
+	file := statefile.Verifies.Path(t.TempDir(), "r0")
 	if err := Store(file, []Verify{{Volume: 1, Peer: 2, Begun: 1800000000}}); err != nil {
 		t.Fatal(err)
 	}

@@ -27,27 +27,27 @@ import (
 // replaced.
 
 const (
-	sightingsMagic  = "urbdseen"
-	sightingsSuffix = ".seen"
+	highWaterMagic  = "urbdseen"
+	highWaterSuffix = ".seen"
 )
 
 // HighWaterFile returns the name of the file with the high-water marks that belong to the vote in the given file.
-func SightingsFile(vote string) string { return vote + sightingsSuffix }
+func HighWaterFile(vote string) string { return vote + highWaterSuffix }
 
 // GenerationFile returns the name of the file with the newest generation that a node without a record has seen in use.
 // It has the format of the high-water marks, so LoadHighWater and StoreHighWater serve it too.
-func GenerationFile(vote string) string { return SightingsFile(vote) + "-generation" }
+func GenerationFile(vote string) string { return HighWaterFile(vote) + "-generation" }
 
 // IsHighWater reports whether a file in the directory of a resource has high-water marks, and no vote.
-func IsSightings(name string) bool { return strings.Contains(name, sightingsSuffix) }
+func IsHighWater(name string) bool { return strings.Contains(name, highWaterSuffix) }
 
 // LoadHighWater is Load for a file of high-water marks.
-func LoadSightings(file string) ([]byte, error) { return load(file, decodeSightings) }
+func LoadHighWater(file string) ([]byte, error) { return load(file, decodeHighWater) }
 
-func decodeSightings(b []byte) ([]byte, error) {
+func decodeHighWater(b []byte) ([]byte, error) {
 	be, end := binary.BigEndian, len(b)-crc32.Size
 	switch {
-	case len(b) < size || string(b[:len(sightingsMagic)]) != sightingsMagic || be.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli()):
+	case len(b) < size || string(b[:len(highWaterMagic)]) != highWaterMagic || be.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli()):
 		return nil, errors.New("it is damaged: its checksum is wrong")
 	case be.Uint16(b[8:]) != version || dataAt+int(be.Uint16(b[10:])) > end:
 		return nil, errors.New("it has a format that this urbd does not know")
@@ -56,13 +56,13 @@ func decodeSightings(b []byte) ([]byte, error) {
 }
 
 // StoreHighWater is Store for a file of high-water marks.
-func StoreSightings(ctx context.Context, file string, sightings []byte) error {
-	b := make([]byte, (dataAt+len(sightings)+crc32.Size+size-1)/size*size)
+func StoreHighWater(ctx context.Context, file string, marks []byte) error {
+	b := make([]byte, (dataAt+len(marks)+crc32.Size+size-1)/size*size)
 	end := len(b) - crc32.Size
-	copy(b, sightingsMagic)
+	copy(b, highWaterMagic)
 	binary.BigEndian.PutUint16(b[8:], version)
-	binary.BigEndian.PutUint16(b[10:], uint16(len(sightings)))
-	copy(b[dataAt:], sightings)
+	binary.BigEndian.PutUint16(b[10:], uint16(len(marks)))
+	copy(b[dataAt:], marks)
 	binary.BigEndian.PutUint32(b[end:], crc32.Checksum(b[:end], castagnoli()))
 
 	return whileLocked(ctx, file, func() error {

@@ -7,21 +7,21 @@ import (
 )
 
 // The file grows beyond a sector and shrinks again, and the vote beside it stays as it is.
-func TestSightingsComeBack(t *testing.T) {
+func TestHighWaterMarksComeBack(t *testing.T) {
 	vote := File(t.TempDir(), "r0", 1, 0)
-	file := SightingsFile(vote)
+	file := HighWaterFile(vote)
 	if err := Store(t.Context(), vote, []byte("a vote")); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := LoadSightings(file); got != nil || err != nil {
+	if got, err := LoadHighWater(file); got != nil || err != nil {
 		t.Errorf("a node that has stored only a vote has the high-water marks %x: %v", got, err)
 	}
 	for _, length := range []int{28, 496, 497, 1084, 61, 94} {
 		want := bytes.Repeat([]byte{byte(length)}, length)
-		if err := StoreSightings(t.Context(), file, want); err != nil {
+		if err := StoreHighWater(t.Context(), file, want); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := LoadSightings(file); !bytes.Equal(got, want) || err != nil {
+		if got, err := LoadHighWater(file); !bytes.Equal(got, want) || err != nil {
 			t.Errorf("%d bytes come back as %x: %v", length, got, err)
 		}
 	}
@@ -30,9 +30,9 @@ func TestSightingsComeBack(t *testing.T) {
 	}
 }
 
-func TestDamagedSightingsAreRefused(t *testing.T) {
-	file := SightingsFile(File(t.TempDir(), "r0", 1, 0))
-	if err := StoreSightings(t.Context(), file, []byte("the marks")); err != nil {
+func TestDamagedHighWaterMarksAreRefused(t *testing.T) {
+	file := HighWaterFile(File(t.TempDir(), "r0", 1, 0))
+	if err := StoreHighWater(t.Context(), file, []byte("the marks")); err != nil {
 		t.Fatal(err)
 	}
 	whole, err := os.ReadFile(file)
@@ -43,7 +43,7 @@ func TestDamagedSightingsAreRefused(t *testing.T) {
 		if err := os.WriteFile(file, b, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := LoadSightings(file); got != nil || err == nil {
+		if got, err := LoadHighWater(file); got != nil || err == nil {
 			t.Errorf("%s: got %q, and the error %v", name, got, err)
 		}
 	}

@@ -31,7 +31,7 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/filelock"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -51,11 +51,11 @@ const (
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 // Dir returns the directory with the votes of a resource.
-func Dir(varLib, resource string) string { return kept.Votes.Path(varLib, resource) }
+func Dir(varLib, resource string) string { return statefile.Votes.Path(varLib, resource) }
 
 // File returns the name of the file with a volume's vote.
 func File(varLib, resource string, nodeID, volume uint32) string {
-	return kept.Vote.Path(varLib, resource, nodeID, volume)
+	return statefile.Vote.Path(varLib, resource, nodeID, volume)
 }
 
 // Load returns the vote in a file, or nil if there is no such file. The vote is on stable storage when
@@ -78,7 +78,7 @@ func Check(file string) []error {
 		}
 		return nil
 	}
-	return []error{check(file, decodeVote), check(SightingsFile(file), decodeSightings), check(GenerationFile(file), decodeSightings)}
+	return []error{check(file, decodeVote), check(HighWaterFile(file), decodeHighWater), check(GenerationFile(file), decodeHighWater)}
 }
 
 func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
@@ -88,7 +88,7 @@ func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if !IsSightings(filepath.Base(file)) {
+	if !IsHighWater(filepath.Base(file)) {
 		keepSpares(file) // A vote that 0.3 has stored has none.
 	}
 	unlock()

@@ -74,15 +74,15 @@ func TestDamageIsNamed(t *testing.T) {
 
 func TestDamagedFiles(t *testing.T) {
 	file := storedVote(t, t.TempDir(), "a vote")
-	if err := StoreSightings(t.Context(), GenerationFile(file), []byte("generation")); err != nil {
+	if err := StoreHighWater(t.Context(), GenerationFile(file), []byte("generation")); err != nil {
 		t.Fatal(err)
 	}
-	if err := StoreSightings(t.Context(), SightingsFile(file), []byte("seen")); err != nil {
+	if err := StoreHighWater(t.Context(), HighWaterFile(file), []byte("seen")); err != nil {
 		t.Fatal(err)
 	}
-	storedtest.Intruders(t, file, func() ([]byte, error) { return Load(file) })
-	storedtest.Intruders(t, SightingsFile(file), func() ([]byte, error) { return LoadSightings(SightingsFile(file)) })
-	for _, path := range []string{file, SightingsFile(file)} {
+	storedtest.ForeignFiles(t, file, func() ([]byte, error) { return Load(file) })
+	storedtest.ForeignFiles(t, HighWaterFile(file), func() ([]byte, error) { return LoadHighWater(HighWaterFile(file)) })
+	for _, path := range []string{file, HighWaterFile(file)} {
 		storedtest.Damage(t, path, func() (any, error) { return nil, errors.Join(Check(file)...) })
 	}
 	for _, put := range []func(string, uint32) error{unix.Mkfifo, unix.Mkdir} {

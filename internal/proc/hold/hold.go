@@ -29,7 +29,7 @@ type Holder struct {
 }
 
 // startTimeout is how long a holder may take to start.
-const startPatience = 5 * time.Second
+const startTimeout = 5 * time.Second
 
 // Start starts a holder with a command that calls Serve. The holder listens at path, where no other holder may be.
 func Start(path string, command ...string) (*Holder, error) {
@@ -58,25 +58,25 @@ func (h *Holder) start(held *os.File, command []string) error {
 	}
 	defer l.Close()
 	l.SetUnlinkOnClose(false)
-	door, err := l.File()
+	socket, err := l.File()
 	if err != nil {
 		return err
 	}
-	defer door.Close()
+	defer socket.Close()
 	ready, out, err := os.Pipe()
 	if err != nil {
 		return err
 	}
 	defer ready.Close()
 	h.cmd = exec.Command(command[0], command[1:]...)
-	h.cmd.Stdin, h.cmd.Stdout, h.cmd.Stderr, h.cmd.Dir, h.cmd.ExtraFiles = held, out, os.Stderr, "/", []*os.File{door}
+	h.cmd.Stdin, h.cmd.Stdout, h.cmd.Stderr, h.cmd.Dir, h.cmd.ExtraFiles = held, out, os.Stderr, "/", []*os.File{socket}
 	err = h.cmd.Start()
 	_ = out.Close() // The child has its own descriptor.
 	if err != nil {
 		return err
 	}
 	go func() { _ = h.cmd.Wait() }() // The holder may outlive this process.
-	if err := ready.SetReadDeadline(time.Now().Add(startPatience)); err != nil {
+	if err := ready.SetReadDeadline(time.Now().Add(startTimeout)); err != nil {
 		return err
 	}
 	_, err = io.ReadFull(ready, make([]byte, 1))
@@ -171,7 +171,7 @@ func closeWithPath(l net.Listener) {
 }
 
 // takeTimeout is how long a holder may take to answer.
-const takePatience = 5 * time.Second
+const takeTimeout = 5 * time.Second
 
 // Take returns the state and the files of the holder at path, or nothing if there is no holder. The caller has to close
 // the files.
@@ -184,7 +184,7 @@ func Take(path string) (state []byte, files []*os.File, err error) {
 		return nil, nil, fmt.Errorf("ask for kept sockets: %w", err)
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(takePatience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(takeTimeout)); err != nil {
 		return nil, nil, err
 	}
 	held, err := receive(c)

@@ -40,7 +40,7 @@ func IsEnabled(unitFileState any) bool {
 // Starting returns the units that systemd is starting, or is going to start when their turn comes. At a boot ssh may
 // let an administrator in before that has ended. The set is empty if systemd does not tell.
 func Starting() map[string]bool {
-	return glance(func(ctx context.Context, conn *Conn, found map[string]bool) error {
+	return collectBestEffort(func(ctx context.Context, conn *Conn, found map[string]bool) error {
 		jobs, err := conn.ListJobsContext(ctx)
 		for _, job := range jobs {
 			found[job.Unit] = found[job.Unit] || job.JobType == "start" || job.JobType == "restart"
@@ -52,7 +52,7 @@ func Starting() map[string]bool {
 // StartedButNotEnabled returns the active instances that match a pattern, and that no boot would start.
 // The set is empty if systemd does not tell.
 func StartedButNotEnabled(pattern string) map[string]bool {
-	return glance(func(ctx context.Context, conn *Conn, found map[string]bool) error {
+	return collectBestEffort(func(ctx context.Context, conn *Conn, found map[string]bool) error {
 		states, err := conn.ListUnitsByPatternsContext(ctx, []string{"active"}, []string{pattern})
 		for _, u := range states {
 			file, err := conn.GetUnitPropertyContext(ctx, u.Name, "UnitFileState")
@@ -67,7 +67,7 @@ func StartedButNotEnabled(pattern string) map[string]bool {
 
 // collectBestEffort collects units for a report that must not wait for systemd, and that a machine without systemd
 // makes too.
-func glance(collect func(context.Context, *Conn, map[string]bool) error) map[string]bool {
+func collectBestEffort(collect func(context.Context, *Conn, map[string]bool) error) map[string]bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	found := map[string]bool{}

@@ -18,10 +18,10 @@ type Conn = dbus.Conn
 
 const (
 	// queryTimeout limits a query to systemd, which answers none while it reloads.
-	questionPatience = 20 * time.Second
+	queryTimeout = 20 * time.Second
 	// commandTimeout is how long systemd may take to accept a command, or to reload. It is systemctl's limit for a
 	// reload.
-	orderPatience = 3 * time.Minute
+	commandTimeout = 3 * time.Minute
 )
 
 // IsRunning reports whether systemd runs this machine, as sd_booted(3) does.
@@ -49,7 +49,7 @@ func withConn(ctx context.Context, use func(context.Context, *Conn) error) error
 
 // Ask puts several questions to systemd over one connection.
 func Ask(ctx context.Context, ask func(context.Context, *Conn) error) error {
-	ctx, cancel := context.WithTimeout(ctx, questionPatience)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if err := withConn(ctx, ask); err != nil {
 		return fmt.Errorf("ask systemd: %w", err)
@@ -60,10 +60,10 @@ func Ask(ctx context.Context, ask func(context.Context, *Conn) error) error {
 // runCommand calls give with a connection, and adds what was asked to its error. It ends the connection if systemd has
 // not accepted the command in time. give calls accepted before it waits for a job, because the unit's own timeouts
 // limit that wait.
-func order(ctx context.Context, what string, give func(ctx context.Context, conn *Conn, accepted func() bool) error) error {
+func runCommand(ctx context.Context, what string, give func(ctx context.Context, conn *Conn, accepted func() bool) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	limit := time.AfterFunc(orderPatience, func() { cancel(errors.New("it does not answer")) })
+	limit := time.AfterFunc(commandTimeout, func() { cancel(errors.New("it does not answer")) })
 	defer limit.Stop()
 	err := withConn(ctx, func(ctx context.Context, conn *Conn) error { return give(ctx, conn, limit.Stop) })
 	if err == nil {
@@ -103,7 +103,7 @@ func runJobs(ctx context.Context, verb string, queue jobCall, waits bool, units 
 	if len(units) == 0 {
 		return nil
 	}
-	return order(ctx, verb+" "+strings.Join(units, ", "), func(ctx context.Context, conn *Conn, accepted func() bool) error {
+	return runCommand(ctx, verb+" "+strings.Join(units, ", "), func(ctx context.Context, conn *Conn, accepted func() bool) error {
 		results, failures := make([]chan string, len(units)), make([]error, len(units))
 		for i, unit := range units {
 			results[i] = make(chan string, 1)
@@ -159,7 +159,7 @@ func Reload(ctx context.Context) error {
 }
 
 func changeFiles(ctx context.Context, what string, change func(context.Context, *Conn) error) error {
-	return order(ctx, what, func(ctx context.Context, conn *Conn, _ func() bool) error {
+	return runCommand(ctx, what, func(ctx context.Context, conn *Conn, _ func() bool) error {
 		if err := change(ctx, conn); err != nil {
 			return err
 		}

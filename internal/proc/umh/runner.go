@@ -21,13 +21,13 @@ type Runner struct {
 	Socket string   // The socket at which systemd starts a helper for each connection.
 	Self   []string // The command of a child process that calls Serve(os.Stdin).
 
-	patience time.Duration // Tests set it. Zero stands for helperTimeout.
+	timeout time.Duration // Tests set it. Zero stands for helperTimeout.
 }
 
 const (
-	// helperPatience is how long systemd may take to start a helper. It starts some dozens in
+	// helperTimeout is how long systemd may take to start a helper. It starts some dozens in
 	// a second, and a lost peer asks for one per resource.
-	helperPatience = 30 * time.Second
+	helperTimeout = 30 * time.Second
 
 	// A program that was not started is tried this often by each kind of helper. The pause
 	// between two attempts doubles each time.
@@ -84,7 +84,7 @@ func (r *Runner) bySystemd(c *Call) (End, error) {
 		return End{}, notStarted("connect to "+r.Socket, err)
 	}
 	defer conn.Close()
-	if err := awaitReader(conn, cmp.Or(r.patience, helperPatience)); err != nil {
+	if err := awaitReader(conn, cmp.Or(r.timeout, helperTimeout)); err != nil {
 		return End{}, notStarted("wait for a helper process", err)
 	}
 	return talk(conn, c)
@@ -96,7 +96,7 @@ func (r *Runner) bySystemd(c *Call) (End, error) {
 // Released helpers do not greet, and released daemons would take a greeting for the program's
 // end. So the sign of life is that a blank was read, which every helper's JSON decoder
 // skips. The kernel counts the bytes that wait, but has no event for the last of them.
-func awaitReader(conn *net.UnixConn, patience time.Duration) error {
+func awaitReader(conn *net.UnixConn, timeout time.Duration) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func awaitReader(conn *net.UnixConn, patience time.Duration) error {
 	if _, err := conn.Write([]byte{' '}); err != nil {
 		return err
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	backoff := pause.Backoff{First: time.Millisecond, Max: 100 * time.Millisecond}
 	for time.Now().Before(deadline) {
 		time.Sleep(backoff.Next())

@@ -79,7 +79,7 @@ func TestSystemdIsAskedAgain(t *testing.T) {
 // A child runs the program if systemd is stuck, and the helper that comes later gets no call.
 func TestSystemdIsStuck(t *testing.T) {
 	r := runner(t)
-	r.patience = 20 * time.Millisecond
+	r.timeout = 20 * time.Millisecond
 	wake, read := make(chan struct{}), make(chan []byte, attempts)
 	standIn(t, r, func(_ int, conn net.Conn) {
 		<-wake

@@ -52,7 +52,7 @@ func Serve(in *os.File) error {
 	if err := jsonform.NewReader(conn).Read(&c); err != nil || len(c.Args) == 0 {
 		return errors.Join(errors.New("no call came"), err)
 	}
-	if err := shed(); err != nil {
+	if err := resetInherited(); err != nil {
 		fmt.Fprintln(os.Stderr, "urbd: handlers run with what the daemon is:", err)
 	}
 	return jsonform.Write(conn, c.run())
@@ -79,7 +79,7 @@ func (c *Call) run() (end End) {
 
 // resetInherited undoes the settings that protect the daemon under memory pressure. Unlike the daemon, a handler may be
 // killed for memory, and may wait for writeback to our devices.
-func shed() error {
+func resetInherited() error {
 	const prSetIOFlusher, prGetIOFlusher = 57, 58
 	syscall.Umask(0o022)
 	err := os.WriteFile("/proc/self/oom_score_adj", []byte("0"), 0)

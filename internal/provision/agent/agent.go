@@ -30,11 +30,11 @@ const startTimeout = time.Minute
 
 // agent does the steps of one run on one node.
 type agent struct {
-	self   string           // the path of urbdadm
-	only   *Confinement     // It is nil for an administrator's run.
-	job    protocol.Request // of the survey
-	survey *protocol.Survey
-	ports  []int // of the other resources in the configuration
+	self        string           // the path of urbdadm
+	confinement *Confinement     // It is nil for an administrator's run.
+	job         protocol.Request // of the survey
+	survey      *protocol.Survey
+	ports       []int // of the other resources in the configuration
 
 	claimed nodeDisks // These two are for StepMeta.
 	blanker *disk.Blanker
@@ -42,11 +42,11 @@ type agent struct {
 	lock *os.File // It keeps a second apply or destroy out until this process ends.
 
 	restored *restore.Resource // These two are for StepRestore.
-	targets  []restore.Target
+	targets  []restore.VolumeTarget
 }
 
 // Handler returns the agent's handler for the requests of this package. only may be nil.
-func Handler(only *Confinement) remote.Handler { return remote.Handle((&agent{only: only}).do) }
+func Handler(only *Confinement) remote.Handler { return remote.Handle((&agent{confinement: only}).do) }
 
 func (a *agent) do(_ release.Level, q *protocol.Request, r *protocol.Reply) (err error) {
 	if a.self == "" {
@@ -54,7 +54,7 @@ func (a *agent) do(_ release.Level, q *protocol.Request, r *protocol.Reply) (err
 			return err
 		}
 	}
-	if err := a.only.check(q); err != nil {
+	if err := a.confinement.check(q); err != nil {
 		return err
 	}
 	switch {
@@ -75,11 +75,11 @@ func (a *agent) do(_ release.Level, q *protocol.Request, r *protocol.Reply) (err
 		if a.survey.Existing == "" || a.survey.Include != "" {
 			err = a.writeConfig([]byte(q.Config))
 		}
-	case q.Start != nil:
-		r.Start = &protocol.RestoreReply{}
-		err = a.doStart(q.Step, q.Start, r.Start)
+	case q.Restore != nil:
+		r.Restore = &protocol.RestoreReply{}
+		err = a.doRestoreStep(q.Step, q.Restore, r.Restore)
 	case q.Step == protocol.StepPrimary:
-		err = a.runSoon("primary")
+		err = a.retryOnResource("primary")
 	case q.Step == protocol.StepMeta:
 		r.Left, err = a.makeMeta(q)
 	case q.Step == protocol.StepStart:
@@ -100,7 +100,7 @@ func (a *agent) do(_ release.Level, q *protocol.Request, r *protocol.Reply) (err
 // the bytes that are left, and keeps the disks claimed for the next step.
 func (a *agent) makeMeta(q *protocol.Request) (left uint64, err error) {
 	s := a.survey
-	if s.Disk == nil || s.MetaCarrier().Stamp == q.Stamp {
+	if s.Disk == nil || s.MetaDevice().Stamp == q.Stamp {
 		return 0, nil
 	}
 	if a.claimed.data == nil {
@@ -109,19 +109,19 @@ func (a *agent) makeMeta(q *protocol.Request) (left uint64, err error) {
 		}
 	}
 	if q.Zeroes {
-		if left, err = a.zeroAWhile(); err != nil || left > 0 {
+		if left, err = a.zeroChunk(); err != nil || left > 0 {
 			return left, err
 		}
 	}
 	defer a.claimed.close()
-	dev, shape := a.claimed.carrier(a.job.Slots)
+	dev, shape := a.claimed.metaDevice(a.job.Slots)
 	if a.getsZeroedDisks() {
 		q.Spare = protocol.SpareRoom{}
 	}
-	if err := createMeta(dev, protocol.FitShape(shape, q.Need), q.Stamp, q.Sums, q.Spare); err != nil {
+	if err := createMeta(dev, protocol.FitShape(shape, q.Need), q.Stamp, q.Checksums, q.Spare); err != nil {
 		return 0, fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
-	s.MetaCarrier().Stamp = q.Stamp
+	s.MetaDevice().Stamp = q.Stamp
 	return 0, nil
 }
 
@@ -169,7 +169,7 @@ func enableAndStart(units ...string) error {
 
 // startDaemon starts the urbd that lies beside urbdadm, in a session of its own.
 func (a *agent) startDaemon() error {
-	if a.only != nil { // It would live and end with the container of whoever has started this agent.
+	if a.confinement != nil { // It would live and end with the container of whoever has started this agent.
 		return errors.New("urbd does not run on this node. Run it there first")
 	}
 	log, err := os.OpenFile(protocol.DaemonLog, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
@@ -276,7 +276,7 @@ func (a *agent) promote(areAllZero bool) (socket string, err error) {
 		}
 	}
 	if areAllZero {
-		return r.Devices[0].Stats.Socket, a.runSoon("primary")
+		return r.Devices[0].Stats.Socket, a.retryOnResource("primary")
 	}
 	return r.Devices[0].Stats.Socket, run(a.self, "primary", "--force", a.job.Resource)
 }
@@ -292,9 +292,9 @@ func checkNoPeerHasData(r *control.Resource, volume uint32) error {
 	return nil
 }
 
-// runSoon repeats a command of urbdadm about the resource, which the daemon refuses while nodes that have just met compare
+// retryOnResource repeats a command of urbdadm about the resource, which the daemon refuses while nodes that have just met compare
 // their disks.
-func (a *agent) runSoon(command string) error { return a.retry(command, a.job.Resource) }
+func (a *agent) retryOnResource(command string) error { return a.retry(command, a.job.Resource) }
 
 // retry runs urbdadm until it succeeds, or for as long as a connection may take.
 func (a *agent) retry(args ...string) error {

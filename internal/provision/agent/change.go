@@ -19,11 +19,11 @@ import (
 	"github.com/urbd/urbd/internal/backup/repeater"
 	"github.com/urbd/urbd/internal/filelock"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/proc/systemd"
 	"github.com/urbd/urbd/internal/provision/protocol"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // lockTimeout is how long a run waits for the agent of an interrupted one, which ends after its step.
@@ -50,13 +50,13 @@ func (a *agent) doChange(s protocol.Step, q *protocol.ChangeRequest, r *protocol
 	case protocol.StepEnrol:
 		err = a.enrol()
 	case protocol.StepClearState:
-		err = kept.Usual().Forget(a.job.Resource, nil)
+		err = statefile.Usual().Forget(a.job.Resource, nil)
 	case protocol.StepAccept:
-		err = a.acceptPeer(q.Newcomer)
+		err = a.acceptPeer(q.JoiningNodeID)
 	case protocol.StepPrepare:
 		err = a.prepareDisk(q)
 	case protocol.StepDisconnectWitness:
-		err = a.partFromWitness()
+		err = a.disconnectWitness()
 	case protocol.StepWrite:
 		if err = a.noteRemoved(q.Removed); err == nil {
 			err = a.writeText(q.Text)
@@ -79,11 +79,11 @@ func (a *agent) doChange(s protocol.Step, q *protocol.ChangeRequest, r *protocol
 	case protocol.StepScrub:
 		r.Scrub, err = a.beginScrub()
 	case protocol.StepChecksums:
-		err = a.prepareSums()
+		err = a.moveChecksums()
 	case protocol.StepZero:
-		r.LeftToZero, err = a.zeroRoom(q.KeepsRoom)
+		r.LeftToZero, err = a.zeroNewSpace(q.KeepsNewSpace)
 	case protocol.StepResize:
-		if q.KeepsRoom {
+		if q.KeepsNewSpace {
 			err = run(a.self, "resize", "--keep-data", a.job.Resource)
 		} else {
 			err = run(a.self, "resize", a.job.Resource)
@@ -99,7 +99,7 @@ func (a *agent) doChange(s protocol.Step, q *protocol.ChangeRequest, r *protocol
 	case protocol.StepRemove:
 		r.Left = a.leftovers()
 		if q.Leaves {
-			r.Notes, err = a.endMessages()
+			r.Notes, err = a.removeNotifySettings()
 		}
 		if err == nil {
 			err = a.removeResource()
@@ -118,10 +118,10 @@ func (a *agent) inspect(q *protocol.ChangeRequest) (*protocol.Inspection, error)
 	}
 	a.survey = s
 	found := &protocol.Inspection{Survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
-		HasBackup: farcopy.Look(a.job.Resource) != nil}
-	found.Existing, found.Kept = "", *a.leftovers()
-	home, _ := farcopy.ReadHome(a.job.Resource) // The health of the node tells of a file that cannot be read.
-	found.HasHome = home != nil
+		HasBackup: farcopy.Read(a.job.Resource) != nil}
+	found.Existing, found.Leftovers = "", *a.leftovers()
+	home, _ := farcopy.ReadDestination(a.job.Resource) // The health of the node tells of a file that cannot be read.
+	found.HasSnapshotDestination = home != nil
 	if s, _ := servicefile.Read(a.job.Resource); s != nil { // The health of the node tells of a file that cannot be read.
 		found.ServiceMode = s.Mode
 	}
@@ -133,16 +133,16 @@ func (a *agent) inspect(q *protocol.ChangeRequest) (*protocol.Inspection, error)
 	}
 	found.Keys = a.readKeys(found.Definition) // The question for the state has had the daemon write lost files back.
 	if h := found.Definition.Host(s.Name); h != nil {
-		found.Named = respell(found.Named, h.Volumes)
+		found.Named = useKnownPaths(found.Named, h.Volumes)
 	}
-	found.Named = respell(found.Named, protocol.AttachedVolumes(found.State))
-	found.Sector, found.Room = measureAttached(found.State)
+	found.Named = useKnownPaths(found.Named, protocol.AttachedVolumes(found.State))
+	found.Sector, found.Capacity = measureAttached(found.State)
 	found.Unmaps = unmapsRoom(found.State)
 	return found, nil
 }
 
-// respell gives the disks of v the names that the same devices have among known.
-func respell(v protocol.Volume, known []protocol.Volume) protocol.Volume {
+// useKnownPaths gives the disks of v the names that the same devices have among known.
+func useKnownPaths(v protocol.Volume, known []protocol.Volume) protocol.Volume {
 	for _, k := range known {
 		if sameDevice(v.Disk, k.Disk) {
 			v.Disk = k.Disk
@@ -179,7 +179,7 @@ func (a *agent) state() (*control.Resource, error) {
 // takeLock also has this process outlive the terminal's signals, so that it ends between two steps, with its input.
 func (a *agent) takeLock() (err error) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGHUP)
-	if a.lock, err = os.OpenFile(kept.ChangeLock.Path(folders.Run, a.job.Resource), os.O_RDONLY|os.O_CREATE, 0o600); err != nil {
+	if a.lock, err = os.OpenFile(statefile.ChangeLock.Path(folders.Run, a.job.Resource), os.O_RDONLY|os.O_CREATE, 0o600); err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(lockTimeout); ; time.Sleep(50 * time.Millisecond) {

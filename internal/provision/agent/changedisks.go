@@ -38,8 +38,8 @@ func measureAttached(r *control.Resource) (sector uint32, room uint64) {
 	for _, v := range protocol.AttachedVolumes(r) {
 		now := r.Device(uint32(v.Number))
 		d := protocol.DiskLayout{Data: measure(v.Disk), Meta: measure(v.MetaDisk), Slots: now.Facts.Slots}
-		if now.Facts.WantsSums {
-			d.Sums = &protocol.ChecksumRequest{Needs: now.Stats.Size << 9}
+		if now.Facts.WantsChecksums {
+			d.Checksums = &protocol.ChecksumRequest{Needs: now.Stats.Size << 9}
 		}
 		if d.Data != nil {
 			sector, room = max(sector, d.Data.Sector), d.Capacity()
@@ -92,11 +92,11 @@ func (a *agent) prepareDisk(q *protocol.ChangeRequest) error {
 	if !isAsPlanned(data, q.Disk) || !isAsPlanned(meta, q.MetaDisk) {
 		return errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
 	}
-	dev, shape := disks.carrier(q.Slots)
+	dev, shape := disks.metaDevice(q.Slots)
 	if a.getsZeroedDisks() {
 		q.ZeroesFrom = 0
 	}
-	if err := createMeta(dev, protocol.FitShape(shape, q.Need), q.Stamp, q.Sums, protocol.SpareRoom{From: q.ZeroesFrom}); err != nil {
+	if err := createMeta(dev, protocol.FitShape(shape, q.Need), q.Stamp, q.Checksums, protocol.SpareRoom{From: q.ZeroesFrom}); err != nil {
 		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
 	return nil
@@ -142,24 +142,24 @@ func (a *agent) eraseVolume(h *protocol.Host, v protocol.Volume, wipe bool) (why
 		return err.Error(), nil
 	}
 	defer disks.close()
-	carrier, shape := disks.carrier(1)
-	if disks.data.busy || carrier.busy {
+	metaDevice, shape := disks.metaDevice(1)
+	if disks.data.busy || metaDevice.busy {
 		return "it is in use", nil
 	}
-	f, err := mdfile.Open(mdfile.Place{Device: carrier, Placement: shape.Placement, Capacity: shape.Capacity})
+	f, err := mdfile.Open(mdfile.Location{Device: metaDevice, Placement: shape.Placement, Capacity: shape.Capacity})
 	if err != nil {
 		return "no meta data can be read there", nil
 	}
 	admission, err := knowndisks.Open(folders.VarLib).Admit(&knowndisks.Candidate{
 		Volume: knowndisks.Volume{Resource: a.job.Resource, NodeID: uint32(h.ID), Number: uint32(v.Number)}, Minor: uint32(v.Minor),
-		Path: v.Disk, MetaPath: carrier.Name(), Data: knowndisks.IdentityOf(v.Disk), Meta: knowndisks.IdentityOf(carrier.Name()),
+		Path: v.Disk, MetaPath: metaDevice.Name(), Data: knowndisks.IdentityOf(v.Disk), Meta: knowndisks.IdentityOf(metaDevice.Name()),
 		Disk: disks.data, MetaData: f, HasDisk: func(knowndisks.Volume) bool { return false }})
 	if err == nil && admission.IsRecognised {
 		err = a.followRename(admission.Former, h)
 	}
 	refusal, isRefused := errors.AsType[*knowndisks.Refusal](err)
 	switch {
-	case isRefused && (refusal.Kind == knowndisks.Anothers || refusal.Kind == knowndisks.DamagedNote || wipe):
+	case isRefused && (refusal.Kind == knowndisks.OfOtherVolume || refusal.Kind == knowndisks.DamagedNote || wipe):
 		return refusal.Why, nil
 	case err != nil && !isRefused:
 		return "", err
@@ -177,7 +177,7 @@ func (a *agent) eraseVolume(h *protocol.Host, v protocol.Volume, wipe bool) (why
 		if shape.Placement != md.Internal {
 			end = 0
 		}
-		return "", zeroOut(carrier, end, carrier.size) // The bitmap and the checksums are left of the meta data.
+		return "", zeroOut(metaDevice, end, metaDevice.size) // The bitmap and the checksums are left of the meta data.
 	}
 	return "", f.Wipe()
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/provision/confedit"
 	"github.com/urbd/urbd/internal/provision/protocol"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
@@ -52,7 +52,7 @@ func (a *agent) tryText(text []byte) (*protocol.Definition, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the resource would not fit into this node's configuration: %w", err)
 	}
-	if err := checkFitness(conf.Find(a.job.Resource), a.survey.Name); err != nil {
+	if err := checkOptions(conf.Find(a.job.Resource), a.survey.Name); err != nil {
 		return nil, err
 	}
 	return define(conf, a.job.Resource)
@@ -93,7 +93,7 @@ func (a *agent) removeResource() error {
 	for _, v := range cmp.Or(d.Host(a.survey.Name), &protocol.Host{}).Volumes {
 		minors = append(minors, v.Minor)
 	}
-	if err := kept.Usual().Forget(a.job.Resource, minors); err != nil || d == nil {
+	if err := statefile.Usual().Forget(a.job.Resource, minors); err != nil || d == nil {
 		return err
 	}
 	path := a.survey.File
@@ -139,7 +139,7 @@ func (a *agent) removeFile() (isGone bool, err error) {
 		return false, err
 	}
 	// An /etc/urbd.conf that includes nothing would hide a later /etc/drbd.conf. Remove fails for a folder with files.
-	if _, own := placeFor("", s.Main, nil); strings.TrimSpace(main) == own && os.Remove(resourceDir) == nil {
+	if _, own := chooseFile("", s.Main, nil); strings.TrimSpace(main) == own && os.Remove(resourceDir) == nil {
 		return true, os.Remove(s.Main)
 	}
 	return true, nil

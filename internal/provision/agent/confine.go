@@ -18,7 +18,7 @@ func (c *Confinement) check(q *protocol.Request) error {
 	if c == nil {
 		return nil
 	}
-	fits := q.Start == nil && c.allows(q.Resource, protocol.Volume{Disk: q.Disk, MetaDisk: q.MetaDisk}) && c.allowsText([]byte(q.Config))
+	fits := q.Restore == nil && c.allows(q.Resource, protocol.Volume{Disk: q.Disk, MetaDisk: q.MetaDisk}) && c.allowsText([]byte(q.Config))
 	if change := q.Change; change != nil {
 		fits = fits && c.allows(change.Resource, change.Volume) && c.allowsText(change.Text)
 	}

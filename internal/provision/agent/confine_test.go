@@ -19,7 +19,7 @@ func TestAConfinedAgentTouchesOneResourceAndOneDisk(t *testing.T) {
 		}
 	}
 	refused := []protocol.Request{
-		{Resource: "w"}, {Disk: "/dev/sda"}, {Disk: "/pool/v.img/../w.img"}, {MetaDisk: "/dev/sda"}, {Start: &protocol.RestoreRequest{}},
+		{Resource: "w"}, {Disk: "/dev/sda"}, {Disk: "/pool/v.img/../w.img"}, {MetaDisk: "/dev/sda"}, {Restore: &protocol.RestoreRequest{}},
 		{Change: &protocol.ChangeRequest{Resource: "w"}}, {Change: &protocol.ChangeRequest{Volume: protocol.Volume{Disk: "/dev/sda"}}},
 	}
 	for _, bad := range []string{

@@ -28,16 +28,16 @@ func define(conf *config.Resources, name string) (*protocol.Definition, error) {
 	d.Quorum, d.SetsQuorum = quorumRule(r.Options, "quorum")
 	d.Redundancy, _ = quorumRule(r.Options, "quorum-minimum-redundancy")
 	if d.SetsQuorum && d.Quorum != forecast.Majority {
-		d.EndsRecord = "another quorum than 'majority'"
+		d.RecordBlocker = "another quorum than 'majority'"
 	}
 	for _, c := range r.Connections {
 		_, setsTLS := c.Net.Get(config.Find(config.SectionNet, "tls"))
 		demand, setsDemand := c.Net.Get(config.Find(config.SectionNet, "require-encryption"))
-		d.SetsEncryption, d.Demands = d.SetsEncryption || setsTLS || setsDemand, d.Demands || demand == "yes"
+		d.SetsEncryption, d.RequiresEncryption = d.SetsEncryption || setsTLS || setsDemand, d.RequiresEncryption || demand == "yes"
 		twoPrimaries, _ := c.Net.Get(config.Find(config.SectionNet, "allow-two-primaries"))
 		d.TwoPrimaries = d.TwoPrimaries || twoPrimaries == "yes"
 		if protocol, _ := c.Net.Get(config.Find(config.SectionNet, "protocol")); !strings.EqualFold(cmp.Or(protocol, "C"), "C") {
-			d.EndsRecord = "protocol " + protocol
+			d.RecordBlocker = "protocol " + protocol
 		}
 	}
 	return d, nil

@@ -71,7 +71,7 @@ func openDisk(path string, mode int, mayBeFile bool) (*blockDevice, error) {
 func examine(dev mdfile.Device, size uint64, own *md.Shape, ignoreOwn bool) (*protocol.DiskFacts, error) {
 	facts := &protocol.DiskFacts{Size: size}
 	for _, placement := range []md.Placement{md.Internal, md.FlexExternal} {
-		f, err := mdfile.Open(mdfile.Place{Device: dev, Placement: placement, Capacity: size})
+		f, err := mdfile.Open(mdfile.Location{Device: dev, Placement: placement, Capacity: size})
 		bad, refused := errors.AsType[*md.Error](err)
 		switch {
 		case refused && (bad.Problem == md.NoSignature || bad.Problem == md.TooSmall):
@@ -116,7 +116,7 @@ func outsideMeta(shape md.Shape, end uint64) (from, to uint64) {
 	case err != nil:
 		return 0, end
 	case shape.Placement == md.Internal:
-		area, _ := mdfile.SumsArea(md.V09, l, mdfile.Needs{})
+		area, _ := mdfile.ChecksumsArea(md.V09, l, mdfile.Needs{})
 		return 0, cmp.Or(area.Start, l.Bitmap)
 	}
 	return l.Bitmap, end
@@ -159,30 +159,30 @@ func isHole(dev io.ReaderAt, at, length uint64) bool {
 }
 
 // createMeta writes fresh meta data, with checksums unless sums is nil. The stamp is in their superblock, which is written last.
-func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, sums *protocol.ChecksumRequest, spare protocol.SpareRoom) error {
+func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, checksums *protocol.ChecksumRequest, spare protocol.SpareRoom) error {
 	sb, err := md.New(md.V09, shape)
 	if err != nil {
 		return err
 	}
 	sb.DeviceUUID, sb.RoomLimit, sb.HasSpareRoom = stamp, unit.SectorsOf(spare.From), spare.IsKept
-	place := mdfile.Place{Device: dev, Placement: shape.Placement, Capacity: shape.Capacity}
-	if sums == nil {
+	place := mdfile.Location{Device: dev, Placement: shape.Placement, Capacity: shape.Capacity}
+	if checksums == nil {
 		if shape.Placement == md.Internal {
-			sb.Seal = md.SealDeclined
+			sb.ChecksumEpoch = md.ChecksumsDeclined
 		}
 		_, err = mdfile.Create(place, sb)
 	} else {
-		_, err = mdfile.CreateWithSums(place, sb, unit.SectorsOf(sums.Needs), !sums.KeepsData, rand.Uint64())
+		_, err = mdfile.CreateWithChecksums(place, sb, unit.SectorsOf(checksums.Needs), !checksums.KeepsData, rand.Uint64())
 	}
 	return err
 }
 
 // getsZeroedDisks reports whether the agent is confined. Whoever confines an agent makes and enlarges its disk, with zeroes. A
 // hole would take the room that it has set aside.
-func (a *agent) getsZeroedDisks() bool { return a.only != nil }
+func (a *agent) getsZeroedDisks() bool { return a.confinement != nil }
 
-// zeroAWhile zeroes the data disk for about a second, and returns the bytes that are left.
-func (a *agent) zeroAWhile() (left uint64, err error) {
+// zeroChunk zeroes the data disk for about a second, and returns the bytes that are left.
+func (a *agent) zeroChunk() (left uint64, err error) {
 	if a.getsZeroedDisks() {
 		return 0, nil
 	}

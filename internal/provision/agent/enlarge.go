@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
-// makeRoom is the agent's side. The Primary also grows the volumes.
-func (a *agent) makeRoom(q *protocol.RestoreRequest) (notes []string, err error) {
+// enlarge is the agent's side. The Primary also grows the volumes.
+func (a *agent) enlarge(q *protocol.RestoreRequest) (notes []string, err error) {
 	r, err := a.running()
 	if err != nil {
 		return nil, err
@@ -23,11 +23,11 @@ func (a *agent) makeRoom(q *protocol.RestoreRequest) (notes []string, err error)
 		if need == 0 {
 			continue
 		}
-		bytesPerBit, losesSums, err := coarsen(v, need, true)
+		bytesPerBit, losesChecksums, err := coarsen(v, need, true)
 		if err != nil {
 			return nil, err
 		}
-		if losesSums {
+		if losesChecksums {
 			notes = append(notes, fmt.Sprintf("%s on %s gives up its checksums until it has grown.", v.Disk, a.survey.Name))
 		}
 		if bytesPerBit != 0 {
@@ -35,7 +35,7 @@ func (a *agent) makeRoom(q *protocol.RestoreRequest) (notes []string, err error)
 			notes = append(notes, fmt.Sprintf("%s is taken down for a moment, and the bitmap on %s gets one bit for each %d KiB.", a.survey.Name, v.Disk, bytesPerBit>>10))
 		}
 	}
-	if q.IsTrial {
+	if q.DryRun {
 		return notes, nil
 	}
 	if len(tight) > 0 {
@@ -53,18 +53,18 @@ func (a *agent) makeRoom(q *protocol.RestoreRequest) (notes []string, err error)
 	if err != nil || r.Info.Role != genl.RolePrimary {
 		return nil, err
 	}
-	if err := a.runSoon("primary"); err != nil {
+	if err := a.retryOnResource("primary"); err != nil {
 		return nil, err
 	}
-	if err := a.runSoon("resize"); err != nil {
+	if err := a.retryOnResource("resize"); err != nil {
 		return nil, err
 	}
-	return nil, a.takeRoomOfSums(q.Needs)
+	return nil, a.growOverChecksums(q.Needs)
 }
 
-// takeRoomOfSums grows the volumes that are still too small. A disk gives up its checksums only for a resize that names
+// growOverChecksums grows the volumes that are still too small. A disk gives up its checksums only for a resize that names
 // a size. The second resize takes that limit away again.
-func (a *agent) takeRoomOfSums(needs map[int]uint64) error {
+func (a *agent) growOverChecksums(needs map[int]uint64) error {
 	r, err := a.running()
 	if err != nil {
 		return err
@@ -86,10 +86,10 @@ func (a *agent) takeRoomOfSums(needs map[int]uint64) error {
 }
 
 // coarsen gives a disk the bitmap that leaves need bytes, and returns its bytes per bit. That is 0 if the disk has the room.
-// losesSums says that the disk has checksums, and that even this bitmap leaves no room for them.
-func coarsen(v protocol.Volume, need uint64, isTrial bool) (bytesPerBit uint32, losesSums bool, _ error) {
+// losesChecksums says that the disk has checksums, and that even this bitmap leaves no room for them.
+func coarsen(v protocol.Volume, need uint64, dryRun bool) (bytesPerBit uint32, losesChecksums bool, _ error) {
 	mode := os.O_RDWR
-	if isTrial {
+	if dryRun {
 		mode = os.O_RDONLY
 	}
 	dev, err := openDisk(v.Disk, mode, false)
@@ -103,22 +103,22 @@ func coarsen(v protocol.Volume, need uint64, isTrial bool) (bytesPerBit uint32, 
 		return 0, false, tooSmall
 	case v.MetaDisk != "":
 		return 0, false, nil
-	case dev.busy && !isTrial:
+	case dev.busy && !dryRun:
 		return 0, false, protocol.InUseError(v.Disk)
 	}
-	f, err := mdfile.Open(mdfile.Place{Device: dev, Placement: md.Internal, Capacity: dev.size})
+	f, err := mdfile.Open(mdfile.Location{Device: dev, Placement: md.Internal, Capacity: dev.size})
 	if err != nil {
 		return 0, false, fmt.Errorf("%s: %w. Run 'urbdadm resize' if the disk has grown", v.Disk, err)
 	}
 	shape := protocol.FitShape(f.Super.Shape(md.Internal, dev.size), need)
-	losesSums = f.Super.Seal.IsDrawn() && (&protocol.ChecksumRequest{Needs: need}).DataCapacity(shape) == 0
+	losesChecksums = f.Super.ChecksumEpoch.IsActive() && (&protocol.ChecksumRequest{Needs: need}).DataCapacity(shape) == 0
 	switch {
 	case protocol.DataCapacity(shape) < need:
 		return 0, false, tooSmall
 	case shape.BytesPerBit == f.Super.BytesPerBit:
-		return 0, losesSums, nil
-	case !isTrial:
+		return 0, losesChecksums, nil
+	case !dryRun:
 		_, err = f.Coarsen(shape.BytesPerBit)
 	}
-	return shape.BytesPerBit, losesSums, err
+	return shape.BytesPerBit, losesChecksums, err
 }

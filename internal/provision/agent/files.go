@@ -9,9 +9,9 @@ import (
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/provision/protocol"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
@@ -43,9 +43,9 @@ func loadConfig() (*config.Resources, error) {
 
 var includeLine = pattern.Lazy(`(?m)^\s*include\s+"([^"]+)"\s*;`)
 
-// placeFor returns the file for a new resource, and the line that the main file lacks in
+// chooseFile returns the file for a new resource, and the line that the main file lacks in
 // order to include it. text is that of the main file, nil if there is none.
-func placeFor(resource, main string, text []byte) (file, include string) {
+func chooseFile(resource, main string, text []byte) (file, include string) {
 	for _, m := range includeLine().FindAllSubmatch(text, -1) {
 		pattern := string(m[1])
 		if !filepath.IsAbs(pattern) {
@@ -73,7 +73,7 @@ func (a *agent) writeConfig(text []byte) error {
 		return fmt.Errorf("the resource does not fit into this node's configuration: %w", err)
 	}
 	if s.Existing == "" { // The resource is new to this node.
-		if err := kept.Usual().Vacate(a.job.Resource); err != nil {
+		if err := statefile.Usual().Vacate(a.job.Resource); err != nil {
 			return err
 		}
 	}

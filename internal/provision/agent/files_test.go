@@ -30,13 +30,13 @@ func TestIncludeIsAddedInTheEncodingOfTheFile(t *testing.T) {
 	}
 }
 
-func TestPlaceFor(t *testing.T) {
+func TestChooseFile(t *testing.T) {
 	for text, want := range map[string]string{
 		`include "drbd.d/global_common.conf";` + "\n" + `include "drbd.d/*.res";`: "/etc/drbd.d/r.res ",
 		`include "/etc/urbd.d/*.res";`:                                            "/etc/urbd.d/r.res ",
 		`# include "/etc/urbd.d/*.res";`:                                          `/etc/urbd.d/r.res include "/etc/urbd.d/r.res";`,
 	} {
-		if file, include := placeFor("r", "/etc/drbd.conf", []byte(text)); file+" "+include != want {
+		if file, include := chooseFile("r", "/etc/drbd.conf", []byte(text)); file+" "+include != want {
 			t.Errorf("%s: %s %s", text, file, include)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/replication/disk"
 )
 
-func (a *agent) prepareSums() error {
+func (a *agent) moveChecksums() error {
 	r, err := a.state()
 	for _, v := range protocol.AttachedVolumes(r) {
 		client.PrepareChecksums(context.Background(), uint32(v.Minor), genl.ChecksumsMove)
@@ -22,15 +22,15 @@ func (a *agent) prepareSums() error {
 	return err
 }
 
-// zeroRoom is the agent's side. It returns the bytes that are left.
-func (a *agent) zeroRoom(keepsRoom bool) (left uint64, _ error) {
+// zeroNewSpace is the agent's side. It returns the bytes that are left.
+func (a *agent) zeroNewSpace(keepsNewSpace bool) (left uint64, _ error) {
 	r, err := a.state()
 	if err != nil {
 		return 0, err
 	}
 	for _, v := range protocol.AttachedVolumes(r) {
 		for deadline := time.Now().Add(protocol.SettleTimeout); ; time.Sleep(protocol.PollPeriod) {
-			err = client.PrepareRoom(uint32(v.Minor), keepsRoom || a.getsZeroedDisks())
+			err = client.PrepareRoom(uint32(v.Minor), keepsNewSpace || a.getsZeroedDisks())
 			if !errors.Is(err, client.ErrBusy) || time.Now().After(deadline) {
 				break
 			}
@@ -57,6 +57,6 @@ func unmapsRoom(r *control.Resource) bool {
 		}
 		defer f.Close()
 		size := r.Device(uint32(v.Number)).Stats.Size << 9
-		return !disk.NewBlanker(f, size, size).IsPrompt()
+		return !disk.NewBlanker(f, size, size).IsFast()
 	})
 }

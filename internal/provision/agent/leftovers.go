@@ -8,20 +8,20 @@ import (
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/notify"
 	"github.com/urbd/urbd/internal/notify/notifyfile"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/provision/protocol"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file is about the data of a resource that a node has outside its disks.
 
 func (a *agent) leftovers() *protocol.Leftovers {
-	name, roots := a.job.Resource, kept.Usual()
+	name, roots := a.job.Resource, statefile.Usual()
 	l := &protocol.Leftovers{Backups: roots.BackupFolders(name)}
-	if h, _, _ := farcopy.HomeOf(name); h != nil && h.Place != "" && !slices.Contains(l.Backups, h.Place) { // health tells of a damaged file.
-		l.Backups = append(l.Backups, h.Place)
+	if h, _, _ := farcopy.DestinationOf(name); h != nil && h.Location != "" && !slices.Contains(l.Backups, h.Location) { // health tells of a damaged file.
+		l.Backups = append(l.Backups, h.Location)
 	}
 	for _, f := range roots.SavedBlocks(name) {
 		l.Blocks = append(l.Blocks, f.Path)
@@ -39,9 +39,9 @@ func (a *agent) leftovers() *protocol.Leftovers {
 // eraseBlocks wipes the saved blocks, or sets them aside and returns where they are.
 func (a *agent) eraseBlocks(wipe bool) (*protocol.Leftovers, error) {
 	if wipe {
-		return nil, kept.Usual().Wipe(a.job.Resource)
+		return nil, statefile.Usual().Wipe(a.job.Resource)
 	}
-	paths, err := kept.Usual().SetBlocksAside(a.job.Resource)
+	paths, err := statefile.Usual().SetBlocksAside(a.job.Resource)
 	return &protocol.Leftovers{Blocks: paths}, err
 }
 
@@ -53,7 +53,7 @@ func (a *agent) followRename(former string, h *protocol.Host) error {
 			return nil
 		}
 	}
-	return kept.Roots{kept.VarLib: folders.VarLib}.Rename(former, a.job.Resource, nil)
+	return statefile.Roots{statefile.VarLib: folders.VarLib}.Rename(former, a.job.Resource, nil)
 }
 
 // forgetFormerVolumes removes the files of the volumes that neither the configuration nor the daemon has any more.
@@ -73,12 +73,12 @@ func (a *agent) forgetFormerVolumes() error {
 	for i := range r.Devices {
 		volumes = append(volumes, int(r.Devices[i].Volume))
 	}
-	return kept.Usual().ForgetVolumesBut(a.job.Resource, volumes)
+	return statefile.Usual().ForgetVolumesBut(a.job.Resource, volumes)
 }
 
-// endMessages takes the settings from a machine that leaves its last resource, because their URL may have a token.
-func (a *agent) endMessages() (notes []string, _ error) {
-	if a.only != nil || !notifyfile.Exists() {
+// removeNotifySettings takes the settings from a machine that leaves its last resource, because their URL may have a token.
+func (a *agent) removeNotifySettings() (notes []string, _ error) {
+	if a.confinement != nil || !notifyfile.Exists() {
 		return nil, nil
 	}
 	conf, err := loadConfig()

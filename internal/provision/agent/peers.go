@@ -7,17 +7,17 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/knownpeers"
 	"github.com/urbd/urbd/internal/ondisk/removed"
 	"github.com/urbd/urbd/internal/provision/protocol"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // addClient makes a peer without a disk known to a daemon that has no record. A new peer counts as a lost disk until a second
 // command has made it a client. So it begins with an option that keeps it out of the count, and that adjust takes back.
 func (a *agent) addClient(name string) error {
 	r, err := a.state()
-	if err != nil || r == nil || slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Stats.Promise == protocol.RecordPromise }) ||
+	if err != nil || r == nil || slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Stats.Guarantee == protocol.RecordPromise }) ||
 		slices.ContainsFunc(r.Connections, func(k control.Connection) bool { return protocol.SameName(k.Net.Name, name) }) {
 		return err
 	}
@@ -54,7 +54,7 @@ func formerPeers(r *control.Resource, d *protocol.Definition) (ids []int, isSafe
 	var former, needed uint32
 	for _, dev := range r.Devices {
 		former |= dev.Facts.FormerPeers
-		if dev.Stats.Promise == protocol.RecordPromise && !dev.Facts.FormerPeersDispensable {
+		if dev.Stats.Guarantee == protocol.RecordPromise && !dev.Facts.FormerPeersDispensable {
 			needed |= dev.Facts.FormerPeers
 		}
 	}
@@ -84,7 +84,7 @@ func (a *agent) acceptPeer(nodeID uint32) error {
 	case err != nil:
 		return err
 	case r == nil:
-		book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource)) // A file that cannot be read counts as a key of every peer.
+		book, _ := knownpeers.Open(statefile.NewHome(statefile.Usual(), a.job.Resource)) // A file that cannot be read counts as a key of every peer.
 		if book.NodeIDs()&(1<<nodeID) != 0 {
 			book.Forget(1 << nodeID)
 			return book.Store()
@@ -95,8 +95,8 @@ func (a *agent) acceptPeer(nodeID uint32) error {
 	return nil
 }
 
-// partFromWitness is the agent's side of StepDisconnectWitness. In an orderly disconnect a Primary first learns to do without that vote.
-func (a *agent) partFromWitness() error {
+// disconnectWitness is the agent's side of StepDisconnectWitness. In an orderly disconnect a Primary first learns to do without that vote.
+func (a *agent) disconnectWitness() error {
 	r, err := a.state()
 	k := protocol.WitnessConnection(r)
 	if err != nil || k == nil {
@@ -113,11 +113,11 @@ func (a *agent) readKeys(d *protocol.Definition) *protocol.Keyring {
 	if d == nil {
 		return nil
 	}
-	keys := &protocol.Keyring{Own: knownpeers.PublicKey(kept.Usual()), Demanded: map[int][]byte{}}
-	book, _ := knownpeers.Open(kept.NewHome(kept.Usual(), a.job.Resource)) // A file that cannot be read has lost all keys.
+	keys := &protocol.Keyring{Own: knownpeers.PublicKey(statefile.Usual()), Expected: map[int][]byte{}}
+	book, _ := knownpeers.Open(statefile.NewHome(statefile.Usual(), a.job.Resource)) // A file that cannot be read has lost all keys.
 	for _, h := range d.Hosts {
 		if key := book.Known(uint32(h.ID), h.Name); key != nil || book.IsLost(uint32(h.ID)) {
-			keys.Demanded[h.ID] = key
+			keys.Expected[h.ID] = key
 		}
 	}
 	return keys
@@ -141,7 +141,7 @@ func (a *agent) noteRemoved(names []string) error {
 		for _, p := range k.Paths {
 			n.Paths = append(n.Paths, removed.Path{Local: p.MyAddr.AddrPort, Remote: p.PeerAddr.AddrPort})
 		}
-		if err := removed.Add(kept.NewHome(kept.Usual(), r.Name), n); err != nil {
+		if err := removed.Add(statefile.NewHome(statefile.Usual(), r.Name), n); err != nil {
 			return fmt.Errorf("%s could not be told of its removal later: %w", n.Name, err)
 		}
 	}

@@ -12,28 +12,28 @@ import (
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/provision/protocol"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
-// doStart is the agent's side.
-func (a *agent) doStart(s protocol.Step, q *protocol.RestoreRequest, r *protocol.RestoreReply) (err error) {
+// doRestoreStep is the agent's side.
+func (a *agent) doRestoreStep(s protocol.Step, q *protocol.RestoreRequest, r *protocol.RestoreReply) (err error) {
 	switch s {
 	case protocol.StepService:
-		return a.leaveService(q)
+		return a.installStoppedService(q)
 	case protocol.StepRestore:
 		return a.restore(q, r)
 	case protocol.StepEnlarge:
-		r.Notes, err = a.makeRoom(q)
+		r.Notes, err = a.enlarge(q)
 		return err
 	}
 	return fmt.Errorf("the step %q is unknown", s)
 }
 
-// leaveService writes only the service's file. systemd hears of it when the service is resumed, so no unit that runs here
+// installStoppedService writes only the service's file. systemd hears of it when the service is resumed, so no unit that runs here
 // is touched.
-func (a *agent) leaveService(q *protocol.RestoreRequest) error {
+func (a *agent) installStoppedService(q *protocol.RestoreRequest) error {
 	name := a.job.Resource
 	if !a.survey.Systemd {
 		return errors.New("this node does not run systemd. Use a cluster manager instead")
@@ -43,7 +43,7 @@ func (a *agent) leaveService(q *protocol.RestoreRequest) error {
 			return fmt.Errorf("a part of it belongs to the service of %s. Choose other folders, addresses and units", other)
 		}
 	}
-	if err := q.Service.Check(); err != nil || q.IsTrial || servicefile.Exists(name) {
+	if err := q.Service.Check(); err != nil || q.DryRun || servicefile.Exists(name) {
 		return err
 	}
 	return servicefile.Write(name, q.Service.InMode(servicefile.Stopped))
@@ -61,9 +61,9 @@ func (a *agent) restore(q *protocol.RestoreRequest, r *protocol.RestoreReply) (e
 		err = a.restored.Remember(ctx, *q.Remember)
 	case q.Open != nil:
 		a.targets, err = a.restored.Open(ctx, q.Open)
-	case q.NotesStart:
-		err = errors.Join(atomicfile.Publish(kept.BackupDue.Path(folders.VarLib, a.job.Resource), nil),
-			atomicfile.Publish(kept.MessagesDue.Path(folders.VarLib, a.job.Resource), nil))
+	case q.MarksSetupDue:
+		err = errors.Join(atomicfile.Publish(statefile.BackupDue.Path(folders.VarLib, a.job.Resource), nil),
+			atomicfile.Publish(statefile.MessagesDue.Path(folders.VarLib, a.job.Resource), nil))
 	case q.Write != nil:
 		err = a.write(q.Write)
 	default:

@@ -43,7 +43,7 @@ func (a *agent) takeSurvey() (*protocol.Survey, error) {
 		return nil, err
 	}
 	defer disks.close()
-	s.ZeroesAtOnce = disks.data != nil && disk.NewBlanker(disks.data.File, 0, disks.data.size).IsPrompt()
+	s.ZeroesAtOnce = disks.data != nil && disk.NewBlanker(disks.data.File, 0, disks.data.size).IsFast()
 	s.Disk, s.MetaDisk, err = a.examineDisks(disks, s.Existing != "")
 	return s, err
 }
@@ -53,7 +53,7 @@ func (a *agent) surveyNode() (s *protocol.Survey, isUp bool, err error) {
 	if err := client.CheckLevel(); err != nil {
 		return nil, false, err
 	}
-	s = &protocol.Survey{Addresses: ownAddresses(), Warnings: machineWarnings(), HasMessages: a.only == nil && notifyfile.Exists()}
+	s = &protocol.Survey{Addresses: ownAddresses(), Warnings: machineWarnings(), HasMessages: a.confinement == nil && notifyfile.Exists()}
 	if s.Name, err = os.Hostname(); err != nil {
 		return nil, false, err
 	}
@@ -108,7 +108,7 @@ func (a *agent) surveyConfig(s *protocol.Survey) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	s.File, s.Include = placeFor(a.job.Resource, s.Main, text)
+	s.File, s.Include = chooseFile(a.job.Resource, s.Main, text)
 	for _, r := range conf.List {
 		if r.Name == a.job.Resource {
 			s.File, s.Include = r.Section.Pos.File, ""
@@ -231,7 +231,7 @@ func (a *agent) openDisks(mode int) (d nodeDisks, err error) {
 		return d, fmt.Errorf("%s and %s are the same device: choose another meta disk", a.job.Disk, a.job.MetaDisk)
 	}
 	if a.job.Disk != "" {
-		d.data, err = openDisk(a.job.Disk, mode, a.only != nil)
+		d.data, err = openDisk(a.job.Disk, mode, a.confinement != nil)
 	}
 	if err == nil && a.job.MetaDisk != "" {
 		if d.meta, err = openDisk(a.job.MetaDisk, mode, false); err != nil {
@@ -249,8 +249,8 @@ func (d nodeDisks) close() {
 	}
 }
 
-// carrier returns the disk for the meta data, and their shape on it.
-func (d nodeDisks) carrier(slots uint32) (*blockDevice, md.Shape) {
+// metaDevice returns the disk for the meta data, and their shape on it.
+func (d nodeDisks) metaDevice(slots uint32) (*blockDevice, md.Shape) {
 	if d.meta != nil {
 		return d.meta, md.DefaultShape(md.FlexExternal, d.meta.size, slots)
 	}
@@ -258,12 +258,12 @@ func (d nodeDisks) carrier(slots uint32) (*blockDevice, md.Shape) {
 }
 
 func (a *agent) examineDisks(d nodeDisks, configured bool) (data, meta *protocol.DiskFacts, err error) {
-	look := func(dev *blockDevice) (*protocol.DiskFacts, error) {
+	inspect := func(dev *blockDevice) (*protocol.DiskFacts, error) {
 		if dev == nil {
 			return nil, nil
 		}
 		var own *md.Shape
-		if carrier, shape := d.carrier(a.job.Slots); carrier == dev {
+		if metaDevice, shape := d.metaDevice(a.job.Slots); metaDevice == dev {
 			own = &shape
 		}
 		facts, err := examine(dev, dev.size, own, configured)
@@ -273,8 +273,8 @@ func (a *agent) examineDisks(d nodeDisks, configured bool) (data, meta *protocol
 		facts.Busy, facts.Sector = dev.busy, uint32(dev.sector)
 		return facts, nil
 	}
-	if data, err = look(d.data); err == nil {
-		meta, err = look(d.meta)
+	if data, err = inspect(d.data); err == nil {
+		meta, err = inspect(d.meta)
 	}
 	return data, meta, err
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/transport/ktls"
 )
 
-// checkFitness refuses a resource that this node could read and not bring up, so that no file of it is written. r may be nil.
-func checkFitness(r *config.Resource, node string) error {
+// checkOptions refuses a resource that this node could read and not bring up, so that no file of it is written. r may be nil.
+func checkOptions(r *config.Resource, node string) error {
 	if r == nil {
 		return nil
 	}

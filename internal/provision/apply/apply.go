@@ -27,9 +27,9 @@ type change struct {
 
 	witnessChange *witnessChange // It is nil without --witness.
 
-	volumes    []int // The volumes that have a good copy before the change.
-	addsQuorum bool  // A pair gets the options of a cluster.
-	addsDemand bool  // A file gets 'require-encryption yes'.
+	volumes               []int // The volumes that have a good copy before the change.
+	addsQuorum            bool  // A pair gets the options of a cluster.
+	addsRequireEncryption bool  // A file gets 'require-encryption yes'.
 
 	redundancyNote string        // What the plan says of quorum-minimum-redundancy.
 	serviceNotes   []string      // What the plan says of the service on the nodes that get it.
@@ -136,14 +136,14 @@ func (c *change) carryOut() error {
 	for i, stage := range c.stages {
 		// Like a copy, a node that can take the service and the backup over is added before one is taken away.
 		if stage.Change >= reshape.ReplaceDisk && c.stages[i-1].Change < reshape.ReplaceDisk {
-			if err := c.spreadDuties(c.stages[i-1].Layout); err != nil {
+			if err := c.spreadSettings(c.stages[i-1].Layout); err != nil {
 				return err
 			}
 		}
 		if err := c.keepLastCopies(stage); err != nil {
 			return err
 		}
-		if err := c.letRecordBegin(stage); err != nil {
+		if err := c.awaitFirstRecord(stage); err != nil {
 			return err
 		}
 		for _, s := range stage.Steps {
@@ -162,7 +162,7 @@ func (c *change) carryOut() error {
 		return err
 	}
 	if len(c.stages) > 0 {
-		if err := c.spreadDuties(c.stages[len(c.stages)-1].Layout); err != nil {
+		if err := c.spreadSettings(c.stages[len(c.stages)-1].Layout); err != nil {
 			return err
 		}
 	}
@@ -180,7 +180,7 @@ func (c *change) doStep(s reshape.Step, stage reshape.Stage, text string) (err e
 			_, err = p.Do(protocol.StepEnrol, protocol.ChangeRequest{})
 		}
 		if err == nil {
-			_, err = p.Do(protocol.StepWrite, protocol.ChangeRequest{Text: []byte(text), Removed: c.removedUnaware(stage)})
+			_, err = p.Do(protocol.StepWrite, protocol.ChangeRequest{Text: []byte(text), Removed: c.unreachableRemoved(stage)})
 		}
 	case reshape.Adjust:
 		q := protocol.ChangeRequest{SkipDisk: s.SkipDisk, WaivesRedundancy: s.WaivesRedundancy}
@@ -213,8 +213,8 @@ func (c *change) prepare(p *nodeset.Node, stage reshape.Stage) error {
 		}
 	}
 	for _, d := range t.newDisks {
-		q := protocol.ChangeRequest{Volume: d.Volume, Slots: d.Slots, Need: d.Need, Sums: d.Sums, Stamp: c.stamp(p, d.Volume), Disk: d.Data, MetaDisk: d.Meta}
-		if !c.spec.KeepsRoom {
+		q := protocol.ChangeRequest{Volume: d.Volume, Slots: d.Slots, Need: d.Need, Checksums: d.Checksums, Stamp: c.stamp(p, d.Volume), Disk: d.Data, MetaDisk: d.Meta}
+		if !c.spec.KeepsNewSpace {
 			q.ZeroesFrom = c.sizeOf(d.Number)
 		}
 		if _, err := p.Do(protocol.StepPrepare, q); err != nil {
@@ -228,7 +228,7 @@ func (c *change) prepare(p *nodeset.Node, stage reshape.Stage) error {
 func (c *change) introduce(p *nodeset.Node) error {
 	for _, o := range c.Reached() {
 		if c.joins(p) && o != p {
-			if _, err := o.Do(protocol.StepAccept, protocol.ChangeRequest{Newcomer: uint32(c.targets[p.NodeName].wanted.ID)}); err != nil {
+			if _, err := o.Do(protocol.StepAccept, protocol.ChangeRequest{JoiningNodeID: uint32(c.targets[p.NodeName].wanted.ID)}); err != nil {
 				return err
 			}
 		}

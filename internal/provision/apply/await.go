@@ -30,7 +30,7 @@ func (c *change) await(s reshape.Step) error {
 		}
 		missing := ""
 		for _, p := range nodes {
-			if missing = c.lacks(p, s); missing != "" {
+			if missing = c.notReadyReason(p, s); missing != "" {
 				break
 			}
 		}
@@ -69,15 +69,15 @@ func leftToCopy(nodes []*nodeset.Node) (bytes uint64) {
 	return bytes
 }
 
-// lacks says what keeps the cluster from being whole as one node sees it, or returns "".
-func (c *change) lacks(p *nodeset.Node, s reshape.Step) string {
+// notReadyReason says what keeps the cluster from being whole as one node sees it, or returns "".
+func (c *change) notReadyReason(p *nodeset.Node, s reshape.Step) string {
 	if p.State == nil {
 		return c.Resource + " is not up on " + p.NodeName
 	}
 	for i := range p.State.Connections {
 		conn := &p.State.Connections[i]
 		if peer := conn.Net.Name; protocol.HasName(s.Connected, peer) {
-			if missing := c.connectionLacks(p.NodeName, conn, protocol.HasName(s.Good, peer)); missing != "" {
+			if missing := c.connectionNotReady(p.NodeName, conn, protocol.HasName(s.Good, peer)); missing != "" {
 				return missing
 			}
 		}
@@ -89,14 +89,14 @@ func (c *change) lacks(p *nodeset.Node, s reshape.Step) string {
 			return fmt.Sprintf("the disk of %s is %v", p.NodeName, d.Info.DiskState)
 		case c.cluster.HasQuorum && !d.Info.HasQuorum:
 			return p.NodeName + " has no quorum"
-		case c.cluster.HasRecord && (d.Stats.Promise != protocol.RecordPromise || d.Facts.VoteLost || d.Facts.VoteUnstored):
+		case c.cluster.HasRecord && (d.Stats.Guarantee != protocol.RecordPromise || d.Facts.VoteLost || d.Facts.VoteUnstored):
 			return "the vote of " + p.NodeName + " does not count yet"
 		}
 	}
 	return ""
 }
 
-func (c *change) connectionLacks(name string, conn *control.Connection, needsDisk bool) string {
+func (c *change) connectionNotReady(name string, conn *control.Connection, needsDisk bool) string {
 	if !nodeset.IsConnected(conn) {
 		return fmt.Sprintf("%s is not connected to %s", name, conn.Net.Name)
 	}
@@ -112,11 +112,11 @@ func (c *change) connectionLacks(name string, conn *control.Connection, needsDis
 	return ""
 }
 
-// letRecordBegin comes before a client of a rescue gets its disk. All nodes are connected then, and are about to make a
+// awaitFirstRecord comes before a client of a rescue gets its disk. All nodes are connected then, and are about to make a
 // record. Under a record, a disk that waits for its resync does not raise the minimum redundancy, not even for the moment
 // until that is waived. The rescue goes on also if no record comes.
-func (c *change) letRecordBegin(s reshape.Stage) error {
-	if !s.Rescues || s.Change != reshape.GainDisk || c.cluster.Quorum != forecast.Majority || c.Lead.Definition.EndsRecord != "" {
+func (c *change) awaitFirstRecord(s reshape.Stage) error {
+	if !s.Rescues || s.Change != reshape.GainDisk || c.cluster.Quorum != forecast.Majority || c.Lead.Definition.RecordBlocker != "" {
 		return nil
 	}
 	nodes := slices.DeleteFunc(c.Reached(), func(p *nodeset.Node) bool { return c.targets[p.NodeName].wanted == nil })

@@ -39,8 +39,8 @@ func (c *change) spreadBackup(layout reshape.Layout) error {
 	return j.Spread(staying)
 }
 
-// spreadHome is spreadBackup for the place of the snapshots.
-func (c *change) spreadHome(layout reshape.Layout) error {
+// spreadSnapshotDestination is spreadBackup for the place of the snapshots.
+func (c *change) spreadSnapshotDestination(layout reshape.Layout) error {
 	j := &undo.Job{Resource: c.Resource, Out: c.out, Err: c.Stderr}
 	var staying []string
 	for _, m := range layout {
@@ -53,25 +53,25 @@ func (c *change) spreadHome(layout reshape.Layout) error {
 			staying = append(staying, p.Session.Host)
 		}
 	}
-	if len(staying) == 0 || !slices.ContainsFunc(c.All, func(p *nodeset.Node) bool { return p.IsKnown && p.HasHome }) {
+	if len(staying) == 0 || !slices.ContainsFunc(c.All, func(p *nodeset.Node) bool { return p.IsKnown && p.HasSnapshotDestination }) {
 		return nil
 	}
 	return j.Spread(staying)
 }
 
-// spreadDuties gives the messages, the service, the repeated backup and the place of the snapshots to the nodes of a layout.
-func (c *change) spreadDuties(layout reshape.Layout) error {
-	c.spreadMessages(layout)
+// spreadSettings gives the messages, the service, the repeated backup and the place of the snapshots to the nodes of a layout.
+func (c *change) spreadSettings(layout reshape.Layout) error {
+	c.spreadNotifySettings(layout)
 	if err := c.spreadService(layout); err != nil {
 		return err
 	}
 	if err := c.spreadBackup(layout); err != nil {
 		return err
 	}
-	return c.spreadHome(layout)
+	return c.spreadSnapshotDestination(layout)
 }
 
-func (c *change) spreadMessages(layout reshape.Layout) {
+func (c *change) spreadNotifySettings(layout reshape.Layout) {
 	var all []provision.NotifyHost
 	for _, m := range layout {
 		if p := c.Find(m.Name); slices.Contains(c.Reached(), p) {

@@ -13,25 +13,25 @@ import (
 
 // This file has init and apply write that encryption is demanded. A node that has the demand turns kernel DRBD away.
 
-// shouldDemand reports whether the files get the demand, unless they say something of encryption. It is added when that
+// shouldRequireEncryption reports whether the files get the demand, unless they say something of encryption. It is added when that
 // can turn no node away, and to the other files if an interrupted run has written it to some.
-func (c *change) shouldDemand() bool {
-	hasDemand := func(p *nodeset.Node) bool { return p.Definition != nil && p.Definition.Demands }
+func (c *change) shouldRequireEncryption() bool {
+	requiresEncryption := func(p *nodeset.Node) bool { return p.Definition != nil && p.Definition.RequiresEncryption }
 	isInClear := func(k control.Connection) bool { return k.Info.State == genl.Connected && !k.Stats.Encrypted }
 	isUnfit := func(p *nodeset.Node) bool {
 		return p.State != nil && slices.ContainsFunc(p.State.Connections, isInClear)
 	}
 	reached := c.Reached()
-	return !c.byFile() && slices.ContainsFunc(reached, hasDemand) || len(reached) == len(c.All) && !slices.ContainsFunc(reached, isUnfit)
+	return !c.byFile() && slices.ContainsFunc(reached, requiresEncryption) || len(reached) == len(c.All) && !slices.ContainsFunc(reached, isUnfit)
 }
 
 // fileOf returns the file of p from which the files of the stages are made.
 func (c *change) fileOf(p *nodeset.Node) (confedit.File, error) {
 	file := confedit.File{Text: string(p.Text), Resource: c.Resource}
-	if p.Definition.SetsEncryption || !c.shouldDemand() {
+	if p.Definition.SetsEncryption || !c.shouldRequireEncryption() {
 		return file, nil
 	}
-	c.addsDemand = true
+	c.addsRequireEncryption = true
 	file, err := file.WithNetOptions(provision.RequireEncryptionLines)
 	if err != nil {
 		return file, fmt.Errorf("%s: %s cannot be edited safely: %w.\nWrite 'require-encryption yes;' into the section 'net' of %s by hand, or 'require-encryption no;'", p.NodeName, p.File, err, c.Resource)

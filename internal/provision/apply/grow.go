@@ -69,8 +69,8 @@ func (c *change) prepareGrowth() error {
 			return err
 		}
 	}
-	if c.spec.KeepsRoom && c.cluster != nil && c.cluster.Grows { // Otherwise such a growth would zero the room.
-		return c.zeroRoom(c.keptDisks())
+	if c.spec.KeepsNewSpace && c.cluster != nil && c.cluster.Grows { // Otherwise such a growth would zero the room.
+		return c.zeroNewSpace(c.keptDisks())
 	}
 	return nil
 }
@@ -90,14 +90,14 @@ func (c *change) resize(p *nodeset.Node) error {
 	if err := c.Refresh(nodes); err != nil || c.hasGrown(p) {
 		return err
 	}
-	if err := c.zeroRoom(nodes); err != nil {
+	if err := c.zeroNewSpace(nodes); err != nil {
 		return err
 	}
 	if err := c.Refresh(nodes); err != nil || c.hasGrown(p) {
 		return err
 	}
 	grow := func() error {
-		_, err := p.Do(protocol.StepResize, protocol.ChangeRequest{KeepsRoom: c.spec.KeepsRoom})
+		_, err := p.Do(protocol.StepResize, protocol.ChangeRequest{KeepsNewSpace: c.spec.KeepsNewSpace})
 		if err != nil && c.Refresh(nodes) == nil && c.hasGrown(p) { // The resync of that growth has refused ours.
 			return nil
 		}

@@ -28,7 +28,7 @@ func (c *change) keptDisks() []*nodeset.Node {
 // newSpaceDetails are the lines of the plan about what the new space holds. source is the node that resizes the volume.
 func (c *change) newSpaceDetails(source string) []string {
 	copied := "Only the disk of " + source + " counts as a good copy until the new space is synchronised."
-	if c.spec.KeepsRoom {
+	if c.spec.KeepsNewSpace {
 		return []string{"The new space shows what the disk of " + source + " holds there.", copied}
 	}
 	disks := c.keptDisks()
@@ -39,7 +39,7 @@ func (c *change) newSpaceDetails(source string) []string {
 			"All disks fill the rest with zeroes first. I/O goes on meanwhile."}
 	}
 	if i := slices.IndexFunc(disks, func(p *nodeset.Node) bool { return !p.Unmaps }); i >= 0 {
-		slow := provision.SlowZeroesText(protocol.AttachedVolumes(disks[i].State)[0].Disk, disks[i].NodeName, disks[i].Room-min(disks[i].Room, c.sizeOf(c.volumes[0])))
+		slow := provision.SlowZeroesText(protocol.AttachedVolumes(disks[i].State)[0].Disk, disks[i].NodeName, disks[i].Capacity-min(disks[i].Capacity, c.sizeOf(c.volumes[0])))
 		lines = append(lines, slow+" With --keep-data the volume grows at once, and shows what a disk holds there.")
 	}
 	return lines
@@ -58,8 +58,8 @@ func (c *change) unzeroedRoom(disks []*nodeset.Node) (bytes uint64, holders []st
 	return bytes, holders
 }
 
-// zeroRoom returns when the disks of some nodes have their new room ready. They work side by side.
-func (c *change) zeroRoom(nodes []*nodeset.Node) error {
+// zeroNewSpace returns when the disks of some nodes have their new room ready. They work side by side.
+func (c *change) zeroNewSpace(nodes []*nodeset.Node) error {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(p *nodeset.Node) bool { return p.State == nil })
 	began := time.Now()
 	for reported := began.Add(time.Second - provision.ReportPeriod); ; time.Sleep(min(protocol.PollPeriod+time.Since(began)/10, 2*time.Second)) {
@@ -68,7 +68,7 @@ func (c *change) zeroRoom(nodes []*nodeset.Node) error {
 		for i, p := range nodes {
 			round.Go(func() {
 				var r *protocol.ChangeReply
-				if r, errs[i] = p.Do(protocol.StepZero, protocol.ChangeRequest{KeepsRoom: c.spec.KeepsRoom}); errs[i] == nil && r.LeftToZero > 0 {
+				if r, errs[i] = p.Do(protocol.StepZero, protocol.ChangeRequest{KeepsNewSpace: c.spec.KeepsNewSpace}); errs[i] == nil && r.LeftToZero > 0 {
 					progress[i] = fmt.Sprintf("%s on %s", prose.Size(r.LeftToZero), p.NodeName)
 				}
 			})

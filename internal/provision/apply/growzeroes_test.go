@@ -20,7 +20,7 @@ func TestPlanNamesRoomThatIsNotZeroed(t *testing.T) {
 		d := control.Device{Disk: &control.DiskConf{}}
 		d.Stats.Size, d.Facts.UnzeroedEnd = 32*mib>>9, unzeroedEnd>>9
 		alpha, h := &nodeset.Node{NodeName: "alpha"}, &protocol.Host{Volumes: []protocol.Volume{{Disk: "/dev/sdb"}}}
-		alpha.Inspection = protocol.Inspection{State: &control.Resource{Devices: []control.Device{d}}, Room: 64 * mib, Unmaps: true}
+		alpha.Inspection = protocol.Inspection{State: &control.Resource{Devices: []control.Device{d}}, Capacity: 64 * mib, Unmaps: true}
 		alpha.Session = &protocol.Session{}
 		c := &change{Set: &nodeset.Set{All: []*nodeset.Node{alpha}}, spec: &provision.Spec{}, volumes: []int{0}, targets: map[string]*target{"alpha": {now: h, wanted: h}}}
 		if lines := c.newSpaceDetails("alpha"); !strings.HasPrefix(lines[0], want) {

@@ -76,7 +76,7 @@ func (c *change) scrubBeforeLoss(leaver *nodeset.Node) error {
 		switch {
 		case s == nil || s.ID < begun.Scrub: // A daemon that has just started learns of it in a moment.
 		case s.State == control.ScrubFinished:
-			return c.judgeScrub(s, leaver)
+			return c.checkScrubResult(s, leaver)
 		case !s.IsActive():
 			return fmt.Errorf("the scrub of %s has stopped: %s. Repeat the command", c.Resource, s.Why)
 		case s.State == control.ScrubRunning:
@@ -95,15 +95,15 @@ func (c *change) howToGoUnchecked(leaver *nodeset.Node) string {
 	return fmt.Sprintf("To give the disk of %s up all the same, run 'urbdadm detach %s' there", leaver.NodeName, c.Resource)
 }
 
-// judgeScrub refuses unless all that the scrub has left is wrong only on the disk of leaver.
-func (c *change) judgeScrub(s *control.Scrub, leaver *nodeset.Node) error {
+// checkScrubResult refuses unless all that the scrub has left is wrong only on the disk of leaver.
+func (c *change) checkScrubResult(s *control.Scrub, leaver *nodeset.Node) error {
 	others := ^uint32(1 << leaver.State.Opts.NodeID)
 	fault, next := "", ""
 	for _, b := range s.Blocks {
 		place := fmt.Sprintf("at offset %d of volume %d", b.Offset, b.Volume)
 		switch {
 		case b.Unreadable&others != 0:
-			fault, next = fmt.Sprintf("%s has no good copy of the block %s", c.nodeNames(b.Unreadable&others), place), c.howToMend()
+			fault, next = fmt.Sprintf("%s has no good copy of the block %s", c.nodeNames(b.Unreadable&others), place), c.repairAdvice()
 		case b.Outvoted&others != 0:
 			fault = fmt.Sprintf("the copy of %s is outvoted %s", c.nodeNames(b.Outvoted&others), place)
 			next = fmt.Sprintf("Run 'urbdadm scrub %s --repair' first", c.Resource)
@@ -133,13 +133,13 @@ func (c *change) checkKnownFaults(leaver *nodeset.Node) error {
 			if p == leaver || len(ranges) == 0 || !leaver.MayHaveData(d.Volume) {
 				continue
 			}
-			return c.refuseLoss(leaver, fmt.Sprintf("%s has no good copy of the block at offset %d of volume %d", p.NodeName, ranges[0].Offset, d.Volume), c.howToMend())
+			return c.refuseLoss(leaver, fmt.Sprintf("%s has no good copy of the block at offset %d of volume %d", p.NodeName, ranges[0].Offset, d.Volume), c.repairAdvice())
 		}
 	}
 	return nil
 }
 
-func (c *change) howToMend() string {
+func (c *change) repairAdvice() string {
 	if slices.ContainsFunc(c.Reached(), (*nodeset.Node).IsPrimary) {
 		return fmt.Sprintf("'urbdadm health --all-nodes %s' says how to repair it", c.Resource)
 	}

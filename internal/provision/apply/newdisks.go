@@ -19,8 +19,8 @@ type newDisk struct {
 	destroyed []string // It has a sentence for each device with data that are given up.
 }
 
-func (d *newDisk) carrier() *protocol.DiskFacts {
-	return (&protocol.Survey{Disk: d.Data, MetaDisk: d.Meta}).MetaCarrier()
+func (d *newDisk) metaDevice() *protocol.DiskFacts {
+	return (&protocol.Survey{Disk: d.Data, MetaDisk: d.Meta}).MetaDevice()
 }
 
 // stamp is the device UUID by which a later run knows meta data that this one has made.
@@ -44,7 +44,7 @@ func (c *change) findNewDisks() error {
 				return err
 			}
 			d := newDisk{Volume: v, DiskLayout: protocol.DiskLayout{Data: r.Disk, Meta: r.MetaDisk}}
-			if !c.joins(p) && v.HasSameDisks(t.now.Volume(number)) && (v.IsIndexed || d.carrier().HasMeta && !t.mayOverwrite) {
+			if !c.joins(p) && v.HasSameDisks(t.now.Volume(number)) && (v.IsIndexed || d.metaDevice().HasMeta && !t.mayOverwrite) {
 				continue // The node's own disk is only detached.
 			}
 			if err := c.checkNewDisk(p, &d); err != nil {
@@ -61,7 +61,7 @@ func (c *change) checkNewDisk(p *nodeset.Node, d *newDisk) error {
 		return fmt.Errorf("its meta data are in a numbered place of %s. Make the change in the file of each node, and run 'urbdadm create-md' and 'urbdadm adjust' by hand", d.MetaDisk)
 	}
 	old := (&protocol.Host{Volumes: protocol.AttachedVolumes(p.State)}).Volume(d.Number)
-	isPrepared := d.carrier().Stamp == c.stamp(p, d.Volume) && !d.carrier().MetaUsed
+	isPrepared := d.metaDevice().Stamp == c.stamp(p, d.Volume) && !d.metaDevice().MetaUsed
 	if d.Disk != old.Disk {
 		if err := c.checkDevice(p, d, d.Disk, d.Data, isPrepared && d.Meta == nil); err != nil {
 			return err
@@ -81,7 +81,7 @@ func (c *change) checkNewDisk(p *nodeset.Node, d *newDisk) error {
 		return fmt.Errorf("%s has sectors of %d bytes, and the volume would get them too. But its data are made for sectors of %d bytes.\n"+
 			"Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them)", d.Disk, d.Data.Sector, sector)
 	}
-	d.Sums = c.spec.ChecksumRequestFor(d.Data, d.Meta, c.sizeOf(d.Number))
+	d.Checksums = c.spec.ChecksumRequestFor(d.Data, d.Meta, c.sizeOf(d.Number))
 	return c.chooseSlots(d)
 }
 

@@ -87,7 +87,7 @@ func (c *change) observe() *reshape.Cluster {
 		quorum = forecast.Majority
 	}
 	cluster := &reshape.Cluster{Resource: c.Resource, Quorum: quorum, Redundancy: c.Lead.Definition.Redundancy,
-		HasQuorum: c.hasQuorum(viewpoint) || len(c.volumes) == 0, Grows: c.grows(), Witness: witnessVote(viewpoint), HasOneText: c.byFile()}
+		HasQuorum: c.hasQuorum(viewpoint) || len(c.volumes) == 0, Grows: c.grows(), Witness: witnessVote(viewpoint), IsFromFile: c.byFile()}
 	for _, p := range c.All {
 		t := c.targets[p.NodeName]
 		n := reshape.Node{Name: p.NodeName, Member: t.now != nil, Reachable: p.Session != nil, Configured: t.now != nil && p.Own() != nil,
@@ -96,7 +96,7 @@ func (c *change) observe() *reshape.Cluster {
 		n.Good = n.Present && c.isGood(p)
 		n.Slots, n.SlotHolders = c.slotsOf(p)
 		cluster.Nodes = append(cluster.Nodes, n)
-		hasRecord := func(d control.Device) bool { return d.Stats.Promise == protocol.RecordPromise }
+		hasRecord := func(d control.Device) bool { return d.Stats.Guarantee == protocol.RecordPromise }
 		cluster.HasRecord = cluster.HasRecord || n.Present && slices.ContainsFunc(p.Devices(), hasRecord)
 	}
 	// Among equal changes, those that bring a copy come first.
@@ -157,7 +157,7 @@ func (c *change) room() uint64 {
 		case len(t.newDisks) > 0:
 			room = min(room, t.newDisks[0].Capacity())
 		default:
-			room = min(room, p.Room)
+			room = min(room, p.Capacity)
 		}
 	}
 	return room

@@ -54,7 +54,7 @@ func (c *change) show() {
 			fmt.Fprintf(c.out, "  %s\n", note)
 		}
 	}
-	c.showAcceptances()
+	c.showKeyResets()
 	c.showWitness()
 	if c.addsQuorum {
 		fmt.Fprintln(c.out, addsQuorumText)
@@ -62,7 +62,7 @@ func (c *change) show() {
 	if c.redundancyNote != "" {
 		fmt.Fprintln(c.out, c.redundancyNote)
 	}
-	if c.addsDemand {
+	if c.addsRequireEncryption {
 		fmt.Fprintln(c.out, "The resource gets 'require-encryption yes', because all nodes encrypt. Write 'require-encryption no' to do without it.")
 	}
 	if wanted := c.stages[len(c.stages)-1].Layout; len(wanted) == 2 && c.Lead.Definition.Quorum == forecast.Majority && (number > 0 || c.spec.Witness != nil) && !c.endsWithWitness() {
@@ -113,7 +113,7 @@ func (c *change) stageText(s reshape.Stage) string {
 
 func (c *change) details(s reshape.Stage) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	lines = c.describeUnaware(s)
+	lines = c.describeUnreachable(s)
 	switch s.Change {
 	case reshape.Settle:
 		return lines
@@ -133,7 +133,7 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 		}
 		lines = append(lines, d.destroyed...)
 		add("%s (%s) gets meta data with %d bitmap slots, and is overwritten with a copy of the volume.", d.Disk, prose.Size(d.Data.Size), d.Slots)
-		add("%s", c.spec.DescribeChecksums(d.Disk, d.Sums, d.Shape()))
+		add("%s", c.spec.DescribeChecksums(d.Disk, d.Checksums, d.Shape()))
 	}
 	switch s.Change {
 	case reshape.Join:

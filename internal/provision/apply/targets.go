@@ -61,21 +61,21 @@ func (c *change) findTargets() (err error) {
 // currentHost returns a machine as the resource has it now, or nil. The nodes disagree after an interrupted run. A
 // machine's own daemon then counts before its file, and that before the files of the others.
 func (c *change) currentHost(p *nodeset.Node) *protocol.Host {
-	var filed *protocol.Host
+	var configured *protocol.Host
 	isMember := p == c.Lead
 	for _, o := range c.All {
-		isWish := c.byFile() && o == c.Lead
-		if o != p && o.IsKnown && (protocol.HasName(o.PeerNames(nodeset.AnyConnection), p.NodeName) || !isWish && o.Definition.Host(p.NodeName) != nil) {
+		isWantedFile := c.byFile() && o == c.Lead
+		if o != p && o.IsKnown && (protocol.HasName(o.PeerNames(nodeset.AnyConnection), p.NodeName) || !isWantedFile && o.Definition.Host(p.NodeName) != nil) {
 			isMember = true
 		}
-		if h := o.Definition.Host(p.NodeName); h != nil && o.IsKnown && !isWish && (filed == nil || o == p) {
-			filed = h
+		if h := o.Definition.Host(p.NodeName); h != nil && o.IsKnown && !isWantedFile && (configured == nil || o == p) {
+			configured = h
 		}
 	}
 	if !isMember {
 		return nil
 	}
-	h := *cmp.Or(filed, c.Lead.Definition.Host(p.NodeName), c.unfiledHost(p.NodeName))
+	h := *cmp.Or(configured, c.Lead.Definition.Host(p.NodeName), c.unconfiguredHost(p.NodeName))
 	h.Volumes = slices.Clone(h.Volumes)
 	if p.State == nil {
 		return &h
@@ -93,8 +93,8 @@ func (c *change) currentHost(p *nodeset.Node) *protocol.Host {
 	return &h
 }
 
-// unfiledHost stands for a node that only daemons still know. In doubt it has disks, and so may have newer data.
-func (c *change) unfiledHost(name string) *protocol.Host {
+// unconfiguredHost stands for a node that only daemons still know. In doubt it has disks, and so may have newer data.
+func (c *change) unconfiguredHost(name string) *protocol.Host {
 	h := &protocol.Host{Name: name, ID: -1}
 	for _, v := range c.Lead.Own().Volumes {
 		h.Volumes = append(h.Volumes, protocol.Volume{Number: v.Number, Minor: v.Minor, Disk: "(not known)"})
@@ -118,7 +118,7 @@ func (c *change) namedHost(p *nodeset.Node) (*protocol.Host, error) {
 	v.Disk = p.Named.Disk
 	h.Volumes = []protocol.Volume{v}
 	if now == nil || p.Own() == nil {
-		return &h, c.place(p, &h)
+		return &h, c.assignIdentity(p, &h)
 	}
 	if named := p.Arg.Address; named.IsValid() && named != addressOf(h.Address) {
 		return nil, fmt.Errorf("%s has the address %s, and --address is for new nodes. To change it, write it into %s and run 'urbdadm apply %s'", p.NodeName, h.Address.Addr, c.Lead.File, c.Resource)
@@ -131,8 +131,8 @@ func addressOf(a config.Address) netip.Addr {
 	return addr
 }
 
-// place gives a joining machine its node id, address and port, as far as it has none that fit.
-func (c *change) place(p *nodeset.Node, h *protocol.Host) error {
+// assignIdentity gives a joining machine its node id, address and port, as far as it has none that fit.
+func (c *change) assignIdentity(p *nodeset.Node, h *protocol.Host) error {
 	if !provision.NodeName().MatchString(p.NodeName) {
 		return fmt.Errorf("%s calls itself %q (uname -n): give it a plain host name", p.Arg.Host, p.NodeName)
 	}
@@ -201,8 +201,8 @@ func (c *change) checkNewcomer(p *nodeset.Node) error {
 	if p.State != nil && p.Own() == nil {
 		return fmt.Errorf("%s: %s is up there, but is not in its configuration. Run 'urbdsetup down %[2]s' there first", p.NodeName, c.Resource)
 	}
-	hasWish := c.byFile() && string(p.Text) == string(c.Lead.Text) // The user has copied the edited file.
-	if p.State != nil || p.Definition != nil && !hasWish {
+	hasWantedFile := c.byFile() && string(p.Text) == string(c.Lead.Text) // The user has copied the edited file.
+	if p.State != nil || p.Definition != nil && !hasWantedFile {
 		return fmt.Errorf("%s has a resource %s of its own, or one that is left from the time when it was a node. If that is not needed, run 'urbdadm destroy %[2]s' there first", p.NodeName, c.Resource)
 	}
 	h := c.targets[p.NodeName].wanted

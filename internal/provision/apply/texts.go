@@ -119,8 +119,8 @@ func (c *change) hostsOf(p *nodeset.Node, layout reshape.Layout, changed []strin
 			h = t.wanted
 		}
 		next := h.Host
-		if filed := origin.Host(m.Name); filed != nil && !origin.DerivedIDs && !(isChanged && c.joins(c.Find(m.Name))) {
-			next = filed.Host // A node may know another one under an address of its own.
+		if configured := origin.Host(m.Name); configured != nil && !origin.DerivedIDs && !(isChanged && c.joins(c.Find(m.Name))) {
+			next = configured.Host // A node may know another one under an address of its own.
 		}
 		v := h.Volume(c.Lead.Own().Volumes[0].Number)
 		if next.Disk, next.MetaDisk = v.Disk, v.MetaDisk; isChanged && m.Disk == "" { // A node may join as a client first.
@@ -194,8 +194,8 @@ func (c *change) checkFinalTexts() error {
 			return fmt.Errorf("%s would not read the resource from %s. Check the include statements in %s", p.NodeName, p.File, p.Main)
 		case c.joins(p) && d.Options != final[c.Lead].Options:
 			return fmt.Errorf("%s would inherit other options for %s than %s does. Give it the same section 'common' first; 'urbdadm dump' shows it on each node", p.NodeName, c.Resource, c.Lead.NodeName)
-		case c.cluster.HasRecord && d.EndsRecord != "":
-			return fmt.Errorf("%s would get %s, which ends the record and with it the promise 'urbd'. Correct the file. If you mean that, put it on each node by hand, and run 'urbdadm adjust %s' there", p.NodeName, d.EndsRecord, c.Resource)
+		case c.cluster.HasRecord && d.RecordBlocker != "":
+			return fmt.Errorf("%s would get %s, which ends the record and with it the promise 'urbd'. Correct the file. If you mean that, put it on each node by hand, and run 'urbdadm adjust %s' there", p.NodeName, d.RecordBlocker, c.Resource)
 		case c.hasService() && d.ServiceBlocker() != "":
 			return fmt.Errorf("%s would have %s, and with that the service of %s cannot run. Correct the file, or run 'urbdadm service %[3]s remove' first", p.NodeName, d.ServiceBlocker(), c.Resource)
 		}

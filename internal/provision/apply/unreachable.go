@@ -10,29 +10,29 @@ import (
 
 // This file is what apply does about nodes that it removes and cannot reach. They keep their file, and may come back.
 
-// removedUnaware returns those nodes of a stage.
-func (c *change) removedUnaware(s reshape.Stage) []string {
+// unreachableRemoved returns those nodes of a stage.
+func (c *change) unreachableRemoved(s reshape.Stage) []string {
 	return slices.DeleteFunc(slices.Clone(s.Dropped), func(name string) bool { return c.Find(name).Session != nil })
 }
 
-// describeUnaware returns the lines of the plan that say what becomes of them, and what remains dangerous.
-func (c *change) describeUnaware(s reshape.Stage) (lines []string) {
-	names := c.removedUnaware(s)
+// describeUnreachable returns the lines of the plan that say what becomes of them, and what remains dangerous.
+func (c *change) describeUnreachable(s reshape.Stage) (lines []string) {
+	names := c.unreachableRemoved(s)
 	if len(names) == 0 {
 		return nil
 	}
 	for _, name := range names {
 		lines = append(lines, fmt.Sprintf("%s cannot be reached. If it comes back, run 'urbdadm destroy %s' there, which cleans only that node.", name, c.Resource))
 	}
-	var tellers []string
+	var informers []string
 	for _, m := range s.Layout {
 		if p := c.Find(m.Name); p.State != nil {
-			tellers = append(tellers, p.NodeName)
+			informers = append(informers, p.NodeName)
 		}
 	}
 	danger := "A removed node is not told of that"
-	if len(tellers) > 0 {
-		lines = append(lines, fmt.Sprintf("A removed node that reaches %s learns that it has left, and then runs no service and sends no backup.", prose.List(tellers, "or")))
+	if len(informers) > 0 {
+		lines = append(lines, fmt.Sprintf("A removed node that reaches %s learns that it has left, and then runs no service and sends no backup.", prose.List(informers, "or")))
 		danger = "A removed node that cannot reach them, or has another shared-secret, does not learn of its removal"
 	}
 	lines = append(lines, danger+", and MAY SERVE ITS OLD DATA, also at the address of a service. Keep it off the network until it is cleaned.")

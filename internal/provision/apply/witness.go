@@ -32,8 +32,8 @@ type witnessChange struct {
 // onlyWitness reports whether the command names a witness and no nodes.
 func (c *change) onlyWitness() bool { return len(c.spec.Nodes) == 0 && c.spec.Witness != nil }
 
-// filedKeys returns the keys in the files of all nodes, which differ after an interrupted run.
-func (c *change) filedKeys() (keys []string) {
+// configuredKeys returns the keys in the files of all nodes, which differ after an interrupted run.
+func (c *change) configuredKeys() (keys []string) {
 	for _, p := range c.All {
 		if p.IsKnown && p.Definition != nil && p.Definition.Witness != nil {
 			keys = slices.AppendSeq(keys, maps.Values(p.Definition.Witness.Keys))
@@ -42,10 +42,10 @@ func (c *change) filedKeys() (keys []string) {
 	return keys
 }
 
-// lastingKeys returns the filed keys that these servers may keep. A server that leaves takes its key along, so the others get
+// reusableKeys returns the filed keys that these servers may keep. A server that leaves takes its key along, so the others get
 // new ones. A key tells for which servers it was made, so a run that follows an interrupted one still sees that. Keys that the
 // witness refuses are replaced too.
-func (c *change) lastingKeys(servers []confedit.Host) []string {
+func (c *change) reusableKeys(servers []confedit.Host) []string {
 	for _, p := range c.Reached() {
 		k := p.WitnessConnection()
 		if k != nil && !nodeset.IsConnected(k) && k.Facts.Cause == state.CauseWitnessRefuses || !c.onlyWitness() && c.joins(p) {
@@ -54,9 +54,9 @@ func (c *change) lastingKeys(servers []confedit.Host) []string {
 	}
 	wanted := c.spec.Witness
 	mayBeApart := wanted.Force && c.onlyWitness() // Then they need the vote that there is.
-	return slices.DeleteFunc(c.filedKeys(), func(text string) bool {
+	return slices.DeleteFunc(c.configuredKeys(), func(text string) bool {
 		key, err := link.ParseKey(text)
-		return err != nil || !mayBeApart && !key.IsFor(wanted.Token, provision.RosterOf(servers))
+		return err != nil || !mayBeApart && !key.IsFor(wanted.Token, provision.ServerListText(servers))
 	})
 }
 
@@ -66,8 +66,8 @@ func (c *change) checkWitnessApart() error {
 	address, isNew := "", c.spec.Witness != nil
 	if isNew {
 		address = c.spec.Witness.Address
-	} else if filed := c.Lead.Definition.Witness; filed != nil {
-		address = filed.Address
+	} else if configured := c.Lead.Definition.Witness; configured != nil {
+		address = configured.Address
 	}
 	servers := map[string][]netip.Addr{}
 	for _, p := range c.Reached() {
@@ -198,7 +198,7 @@ func (c *change) editWitness(files map[*nodeset.Node]confedit.File, servers []co
 	wanted := c.spec.Witness
 	w := &witnessChange{old: c.Lead.Definition.Witness, texts: map[string]string{}}
 	if wanted.Address != "" {
-		w.next = wanted.WitnessFor(servers, wanted.ReuseOrMakeKey(c.lastingKeys(servers), servers), w.old)
+		w.next = wanted.WitnessFor(servers, wanted.ReuseOrMakeKey(c.reusableKeys(servers), servers), w.old)
 		if w.dropsOldVote() {
 			oldKeys := slices.Collect(maps.Values(w.old.Keys))
 			if key := wanted.ReuseOrMakeKey(oldKeys, servers); slices.Contains(oldKeys, key.String()) {
@@ -234,8 +234,8 @@ func (c *change) editWitness(files map[*nodeset.Node]confedit.File, servers []co
 
 func (c *change) checkWitnessText(p *nodeset.Node, text string, hasWitness bool) error {
 	r, err := p.Do(protocol.StepValidate, protocol.ChangeRequest{Text: []byte(text)})
-	if err == nil && hasWitness && r.Definition != nil && r.Definition.EndsRecord != "" {
-		return fmt.Errorf("%s has %s, under which a witness gives no promise. Correct %s, and run 'urbdadm apply %s' first", p.NodeName, r.Definition.EndsRecord, p.File, c.Resource)
+	if err == nil && hasWitness && r.Definition != nil && r.Definition.RecordBlocker != "" {
+		return fmt.Errorf("%s has %s, under which a witness gives no promise. Correct %s, and run 'urbdadm apply %s' first", p.NodeName, r.Definition.RecordBlocker, p.File, c.Resource)
 	}
 	return err
 }

@@ -81,5 +81,5 @@ func (c *change) awaitWitness() error {
 }
 
 func countsThreeVotes(d *control.Device) bool {
-	return d.Stats.Promise == protocol.RecordPromise && d.Facts.VotesPresent >= 3
+	return d.Stats.Guarantee == protocol.RecordPromise && d.Facts.VotesPresent >= 3
 }

@@ -26,37 +26,37 @@ import (
 
 // This file is what "init --from" adds to init. It only reads the backup's folder, which may belong to a site that is alive.
 
-// newStart is an Origin whose state is open.
-type newStart struct {
-	*provision.Origin
-	from    backup.Reader
-	state   model.State
-	setup   setup.Setup
-	carried []config.Setting
+// backupRestore is an Origin whose state is open.
+type backupRestore struct {
+	*provision.BackupSource
+	from      backup.Reader
+	backup    model.Backup
+	setup     setup.Setup
+	inherited []config.Setting
 
 	isUnfinished   bool   // An earlier run has begun to restore.
 	whyNotAService string // Why the nodes do not get the file of the state's service.
 }
 
-// openOrigin opens the state, and reads what it holds beside the volumes.
-func openOrigin(spec *provision.Spec, members []*member, stderr io.Writer) (_ *newStart, err error) {
-	s, word := &newStart{Origin: spec.From}, spec.From.State
+// openBackup opens the state, and reads what it holds beside the volumes.
+func openBackup(spec *provision.Spec, members []*member, stderr io.Writer) (_ *backupRestore, err error) {
+	s, word := &backupRestore{BackupSource: spec.From}, spec.From.Backup
 	var last control.Restore
 	for _, m := range members {
-		if m.Restore.Turn > last.Turn { // A node that was cut off may have missed the end. One that is in doubt knows nothing.
+		if m.Restore.Version > last.Version { // A node that was cut off may have missed the end. One that is in doubt knows nothing.
 			last = m.Restore
 		}
 	}
 	if s.isUnfinished = last.IsUnfinished(); s.isUnfinished && word == "" {
-		word = last.State
+		word = last.Backup
 	}
-	if s.from, err = s.Place.Open(context.Background(), word, stderr); err != nil {
-		if word != s.State {
+	if s.from, err = s.Location.Open(context.Background(), word, stderr); err != nil {
+		if word != s.Backup {
 			err = fmt.Errorf("%w.\nAn earlier run has begun with that backup. Choose another one with --state", err)
 		}
 		return nil, err
 	}
-	s.state = s.from.State()
+	s.backup = s.from.Backup()
 	if err := errors.Join(s.checkVolumes(spec), s.readSetup(spec)); err != nil {
 		s.from.Close()
 		return nil, err
@@ -64,15 +64,15 @@ func openOrigin(spec *provision.Spec, members []*member, stderr io.Writer) (_ *n
 	return s, nil
 }
 
-func (s *newStart) checkVolumes(spec *provision.Spec) error {
-	if has, named := len(s.state.Volumes), 1+len(spec.ExtraVolumes); has != named {
+func (s *backupRestore) checkVolumes(spec *provision.Spec) error {
+	if has, named := len(s.backup.Volumes), 1+len(spec.ExtraVolumes); has != named {
 		return fmt.Errorf("the number of volumes is %d in the backup %s, and %d on the command line. Name each node with a disk once for each volume, as in alpha:/dev/sdb alpha:/dev/sdc",
-			has, s.state.Name(), named)
+			has, s.backup.Name(), named)
 	}
 	return nil
 }
 
-func (s *newStart) readSetup(spec *provision.Spec) error {
+func (s *backupRestore) readSetup(spec *provision.Spec) error {
 	if s.DataOnly {
 		return nil
 	}
@@ -81,30 +81,30 @@ func (s *newStart) readSetup(spec *provision.Spec) error {
 		s.setup, err = setup.Read(files)
 	}
 	if err != nil {
-		return fmt.Errorf("what the backup %s holds beside its volumes cannot be used: %w. Add --data-only to do without it", s.state.Name(), err)
+		return fmt.Errorf("what the backup %s holds beside its volumes cannot be used: %w. Add --data-only to do without it", s.backup.Name(), err)
 	}
-	s.carried = carriedSettings(s.setup.Resource, spec.Voters(), spec.Disks())
+	s.inherited = inheritedSettings(s.setup.Resource, spec.Voters(), spec.Disks())
 	return nil
 }
 
 // sectorOf returns the largest sector on which the data of a volume can be used, or 0 if that is not known.
-func (s *newStart) sectorOf(v model.Volume, stderr io.Writer) uint32 {
-	from, err := s.Place.Open(context.Background(), s.state.Name(), stderr) // A failed read ends a reader on another machine.
+func (s *backupRestore) sectorOf(v model.Volume, stderr io.Writer) uint32 {
+	from, err := s.Location.Open(context.Background(), s.backup.Name(), stderr) // A failed read ends a reader on another machine.
 	if err != nil {
 		return 0
 	}
 	stored := restore.View(context.Background(), from)
 	defer stored.Close()
-	found, _, _ := signature.Read(stored.Volumes()[slices.IndexFunc(s.state.Volumes, func(o model.Volume) bool { return o.Number == v.Number })], uint64(v.Size))
+	found, _, _ := signature.Read(stored.Volumes()[slices.IndexFunc(s.backup.Volumes, func(o model.Volume) bool { return o.Number == v.Number })], uint64(v.Size))
 	return found.Sector
 }
 
-// prepareStart finds out what only the nodes or the state's data can tell.
-func (p *plan) prepareStart(stderr io.Writer) {
-	s := p.start
+// prepareRestore finds out what only the nodes or the state's data can tell.
+func (p *plan) prepareRestore(stderr io.Writer) {
+	s := p.restore
 	for _, part := range p.parts() {
 		if slices.ContainsFunc(part.members, func(m *member) bool { return m.Disk != nil && m.Disk.Sector > 512 }) {
-			part.mostSector = s.sectorOf(part.stored, stderr)
+			part.maxSector = s.sectorOf(part.stored, stderr)
 		}
 	}
 	if s.setup.Service == nil {
@@ -117,14 +117,14 @@ func (p *plan) prepareStart(stderr io.Writer) {
 		s.whyNotAService = "two nodes need a third vote for it. Add a node or a witness with 'urbdadm apply'"
 	}
 	for _, m := range p.members {
-		if _, err := m.ask(protocol.Request{Step: protocol.StepService, Start: &protocol.RestoreRequest{Service: s.usableService(), IsTrial: true}}); err != nil {
+		if _, err := m.ask(protocol.Request{Step: protocol.StepService, Restore: &protocol.RestoreRequest{Service: s.usableService(), DryRun: true}}); err != nil {
 			s.whyNotAService = err.Error()
 		}
 	}
 }
 
 // usableService returns the state's service without a check that could only fail.
-func (s *newStart) usableService() *servicefile.Service {
+func (s *backupRestore) usableService() *servicefile.Service {
 	usable := *s.setup.Service
 	if setup.IsIncomplete(usable.CheckCommand) {
 		usable.CheckCommand = ""
@@ -136,30 +136,30 @@ func (s *newStart) usableService() *servicefile.Service {
 func (p *plan) checkStoredRoom(m *member) error {
 	n, need := m.node, uint64(p.stored.Size)
 	switch {
-	case p.mostSector != 0 && m.Disk.Sector > p.mostSector:
+	case p.maxSector != 0 && m.Disk.Sector > p.maxSector:
 		return fmt.Errorf("%s has sectors of %d bytes, and the data of the backup are made for sectors of at most %d bytes. Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them)",
-			n.Disk, m.Disk.Sector, p.mostSector)
+			n.Disk, m.Disk.Sector, p.maxSector)
 	case p.usable(m) >= need:
 		return nil
 	}
 	other := "choose another disk"
-	if m.MetaDisk == nil && m.Disk.Size >= need && len(p.start.state.Volumes) == 1 {
+	if m.MetaDisk == nil && m.Disk.Size >= need && len(p.restore.backup.Volumes) == 1 {
 		other = fmt.Sprintf("put the meta data on another device with --meta-disk %s:/dev/DEVICE", n.Name())
 	}
-	return fmt.Errorf("%s is too small for volume %d of the backup %s: %d KiB are missing. Make it larger, or %s", n.Disk, p.stored.Number, p.start.state.Name(), (p.growthFor(m, need)+1023)>>10, other)
+	return fmt.Errorf("%s is too small for volume %d of the backup %s: %d KiB are missing. Make it larger, or %s", n.Disk, p.stored.Number, p.restore.backup.Name(), (p.growthFor(m, need)+1023)>>10, other)
 }
 
 // restores reports whether this run writes the state. It never does so over data that are whole.
-func (p *plan) restores() bool { return p.source() != nil || p.start.isUnfinished }
+func (p *plan) restores() bool { return p.source() != nil || p.restore.isUnfinished }
 
-// showStart prints what comes from the backup. Every handler and command is shown, because they will run as root.
-func (p *plan) showStart(w io.Writer) {
-	s := p.start
+// showRestore prints what comes from the backup. Every handler and command is shown, because they will run as root.
+func (p *plan) showRestore(w io.Writer) {
+	s := p.restore
 	if !p.restores() {
 		fmt.Fprintf(w, "Nothing is restored. 'urbdadm restore' overwrites a resource that has data.\n")
 		return
 	}
-	fmt.Fprintf(w, "\nThe resource gets the backup %s of %s, from %s. That folder is only read.\n", s.state.Name(), s.state.Resource, s.Place)
+	fmt.Fprintf(w, "\nThe resource gets the backup %s of %s, from %s. That folder is only read.\n", s.backup.Name(), s.backup.Resource, s.Location)
 	if len(s.setup.Settings) == 0 && s.setup.Service == nil && s.setup.Schedule == nil && !s.DataOnly {
 		fmt.Fprintln(w, "The backup holds no options, no service and no schedule.")
 	}
@@ -175,14 +175,14 @@ func (p *plan) showStart(w io.Writer) {
 			fmt.Fprintf(w, "%s\n  %s\n", heading, strings.Join(lines, "\n  "))
 		}
 	}
-	list("These options are taken over:", s.carried, func(o config.Setting) bool { return !isHandler(o) })
-	list("These HANDLERS are taken over, and will run as root. Make sure that they do nothing to the old site; --data-only leaves them out:", s.carried, isHandler)
-	list("These options belong to the old nodes, and are left out:", s.setup.Settings, func(o config.Setting) bool { return !hasSetting(s.carried, o) && !isIncompleteHandler(o) })
+	list("These options are taken over:", s.inherited, func(o config.Setting) bool { return !isHandler(o) })
+	list("These HANDLERS are taken over, and will run as root. Make sure that they do nothing to the old site; --data-only leaves them out:", s.inherited, isHandler)
+	list("These options belong to the old nodes, and are left out:", s.setup.Settings, func(o config.Setting) bool { return !hasSetting(s.inherited, o) && !isIncompleteHandler(o) })
 	p.showWhatIsOff(w)
 }
 
 func (p *plan) showWhatIsOff(w io.Writer) {
-	s, name := p.start, p.spec.Resource
+	s, name := p.restore, p.spec.Resource
 	if lacking := slices.DeleteFunc(slices.Clone(s.setup.Settings), func(o config.Setting) bool { return !isIncompleteHandler(o) }); len(lacking) > 0 {
 		fmt.Fprintf(w, "These HANDLERS ARE LEFT OUT, because a backup holds no arguments that could be a password. Add them to the file on each node, "+
 			"with their arguments in the place of %s, and run 'urbdadm adjust %s':\n", shell.Blank, name)
@@ -201,9 +201,9 @@ func (p *plan) showWhatIsOff(w io.Writer) {
 	}
 	if s.setup.Schedule != nil {
 		schedule := *s.setup.Schedule
-		schedule.Folder = s.Place.String()
+		schedule.Folder = s.Location.String()
 		fmt.Fprintf(w, "The repeated backup stays off. If the old site is gone, this goes on in its folder. Otherwise name a new one:\n  %s\n", printable(schedule.Command(name)))
-		if s.Place.Restic != "" {
+		if s.Location.Restic != "" {
 			fmt.Fprintln(w, "Add --password-file and --env-file to it, as you did here.")
 		}
 	}
@@ -225,22 +225,22 @@ func printable(text string) string {
 	return b.String()
 }
 
-// checkState reads the whole state, so that no disk is overwritten for one that is damaged.
-func (p *plan) checkState() error {
-	s := p.start
+// verifyBackup reads the whole state, so that no disk is overwritten for one that is damaged.
+func (p *plan) verifyBackup() error {
+	s := p.restore
 	if s == nil || !p.restores() {
 		return nil
 	}
 	defer s.Progress("", 0, 0)
 	if err := s.from.Check(context.Background(), func(done, total int64) { s.Progress("checking", done, total) }); err != nil {
-		return fmt.Errorf("%s: %w. Choose another backup with --state", s.Place, err)
+		return fmt.Errorf("%s: %w. Choose another backup with --state", s.Location, err)
 	}
 	return nil
 }
 
-// finishStart restores the state into the resource, whose nodes are connected.
-func (p *plan) finishStart(std provision.Streams) error {
-	ctx, s, name := context.Background(), p.start, p.spec.Resource
+// finishRestore restores the state into the resource, whose nodes are connected.
+func (p *plan) finishRestore(std provision.Streams) error {
+	ctx, s, name := context.Background(), p.restore, p.spec.Resource
 	to, err := p.chooseRestorer(std.Err)
 	switch {
 	case err != nil:
@@ -252,16 +252,16 @@ func (p *plan) finishStart(std provision.Streams) error {
 		return nil
 	}
 	for _, m := range p.members {
-		if _, err := m.ask(protocol.Request{Step: protocol.StepRestore, Start: &protocol.RestoreRequest{NotesStart: true}}); err != nil {
+		if _, err := m.ask(protocol.Request{Step: protocol.StepRestore, Restore: &protocol.RestoreRequest{MarksSetupDue: true}}); err != nil {
 			return err
 		}
 		if s.setup.Service != nil && s.whyNotAService == "" {
-			if _, err := m.ask(protocol.Request{Step: protocol.StepService, Start: &protocol.RestoreRequest{Service: s.usableService()}}); err != nil {
+			if _, err := m.ask(protocol.Request{Step: protocol.StepService, Restore: &protocol.RestoreRequest{Service: s.usableService()}}); err != nil {
 				return err
 			}
 		}
 	}
-	job := &restore.Job{Place: s.Place, Word: s.state.Name(), To: to, Name: name, IsChecked: true, Progress: s.Progress, Stderr: std.Err}
+	job := &restore.Job{Destination: s.Location, Selector: s.backup.Name(), To: to, Name: name, IsChecked: true, Progress: s.Progress, Stderr: std.Err}
 	defer job.Close()
 	job.Node, _ = os.Hostname() // It only says where the folder is.
 	promotion := protocol.StepPrimary
@@ -294,31 +294,31 @@ func (p *plan) finishStart(std provision.Streams) error {
 func (p *plan) chooseRestorer(stderr io.Writer) (best *restorer, _ error) {
 	bestRank := -1
 	for _, m := range p.members {
-		r, err := m.ask(protocol.Request{Step: protocol.StepRestore, Start: &protocol.RestoreRequest{}})
+		r, err := m.ask(protocol.Request{Step: protocol.StepRestore, Restore: &protocol.RestoreRequest{}})
 		if err != nil {
 			return nil, err
 		}
 		rank := 0
-		for _, speaksForIt := range []bool{r.Start.IsPrimary, m == p.source(), r.Start.HasGoodDisks, m.isLocal} {
-			if rank *= 2; speaksForIt {
+		for _, isPreferred := range []bool{r.Restore.IsPrimary, m == p.source(), r.Restore.HasGoodDisks, m.isLocal} {
+			if rank *= 2; isPreferred {
 				rank++
 			}
 		}
 		if rank > bestRank {
 			best, bestRank = &restorer{member: m}, rank
-			best.Destination = &farResource{member: m, last: r.Start.Last}
+			best.Target = &remoteResource{member: m, last: r.Restore.Last}
 		}
 	}
 	if !best.member.isLocal {
 		return best, nil
 	}
 	var err error
-	best.Destination, err = restore.FindResource(p.spec.Resource, stderr)
+	best.Target, err = restore.FindResource(p.spec.Resource, stderr)
 	return best, err
 }
 
 // A restorer is the resource on one of its nodes.
 type restorer struct {
-	restore.Destination
+	restore.Target
 	member *member
 }

@@ -11,15 +11,15 @@ import (
 // This file chooses the options of a backup's configuration that a new start takes over.
 
 var (
-	// ofTheOldSite are options that name its keys, its CPUs, its disks or its other resources.
-	ofTheOldSite = []string{"tls", "tls-keyring", "tls-privkey", "tls-certificate", "cpu-mask", "size", "resync-after"}
-	// ofTheShape are options that were chosen for a number of nodes and disks.
-	ofTheShape = []string{"quorum", "quorum-minimum-redundancy", "auto-promote"}
+	// siteOptions are options that name its keys, its CPUs, its disks or its other resources.
+	siteOptions = []string{"tls", "tls-keyring", "tls-privkey", "tls-certificate", "cpu-mask", "size", "resync-after"}
+	// topologyOptions are options that were chosen for a number of nodes and disks.
+	topologyOptions = []string{"quorum", "quorum-minimum-redundancy", "auto-promote"}
 )
 
-// carriedSettings returns the options that held for all nodes, disks and connections of a resource, and fit a new one with
+// inheritedSettings returns the options that held for all nodes, disks and connections of a resource, and fit a new one with
 // so many nodes and disks. old may be nil.
-func carriedSettings(old *config.Resource, nodes, disks int) []config.Setting {
+func inheritedSettings(old *config.Resource, nodes, disks int) []config.Setting {
 	if old == nil {
 		return nil
 	}
@@ -40,7 +40,7 @@ func carriedSettings(old *config.Resource, nodes, disks int) []config.Setting {
 	hasSameShape := len(old.Hosts) == nodes && oldDisks == disks
 	all := slices.Concat(old.Options, commonTo(ofConnections), commonTo(ofDisks), old.Startup, old.Handlers)
 	all = slices.DeleteFunc(all, func(s config.Setting) bool {
-		return slices.Contains(ofTheOldSite, s.Option.Name) || !hasSameShape && slices.Contains(ofTheShape, s.Option.Name) || s.Option.Name == "shared-secret"
+		return slices.Contains(siteOptions, s.Option.Name) || !hasSameShape && slices.Contains(topologyOptions, s.Option.Name) || s.Option.Name == "shared-secret"
 	})
 	all = slices.DeleteFunc(all, isIncompleteHandler)
 	slices.SortStableFunc(all, func(a, b config.Setting) int { return strings.Compare(a.Option.Name, b.Option.Name) })
@@ -67,10 +67,10 @@ func commonTo(lists []config.List) config.List {
 	})
 }
 
-// withCarried returns init's own lines of a section together with the carried settings, which win.
-func withCarried(own []string, section config.Section, carried []config.Setting) []string {
+// withInherited returns init's own lines of a section together with the carried settings, which win.
+func withInherited(own []string, section config.Section, inherited []config.Setting) []string {
 	lines := slices.Clone(own)
-	for _, s := range carried {
+	for _, s := range inherited {
 		if s.Option.Section != section || slices.Contains(lines, s.Statement()) {
 			continue
 		}

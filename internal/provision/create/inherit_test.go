@@ -35,7 +35,7 @@ func resolve(t *testing.T, text string) *config.Resources {
 	return conf
 }
 
-func TestNewStart_TakesOverWhatFits(t *testing.T) {
+func TestFromBackup_InheritsWhatFits(t *testing.T) {
 	files, err := setup.Gather(resolve(t, oldConfig), "r0")
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestNewStart_TakesOverWhatFits(t *testing.T) {
 	}
 	for nodes, promotes := range map[int]bool{2: true, 3: false} {
 		p := planOf(t, nodes, "192.0.2.")
-		p.start = &newStart{carried: carriedSettings(old.Resource, nodes, nodes)}
+		p.restore = &backupRestore{inherited: inheritedSettings(old.Resource, nodes, nodes)}
 		text := p.configText()
 		resolve(t, text)
 		for line, want := range map[string]bool{"ko-count 9;": true, "fence-peer": false, "/bin/tell": true, "al-extents 2000;": true, "c-max-rate 40M;": true,
@@ -67,7 +67,7 @@ func TestNewStart_TakesOverWhatFits(t *testing.T) {
 	}
 }
 
-func TestNewStart_EqualDisksSuffice(t *testing.T) {
+func TestFromBackup_EqualDisksSuffice(t *testing.T) {
 	for _, nodes := range []int{2, 3, 9, 26} {
 		for _, size := range []uint64{32 * mib, 1024 * mib, 1<<40 + 512, 100 << 40} {
 			p := planOf(t, nodes, "192.0.2.")
@@ -75,11 +75,11 @@ func TestNewStart_EqualDisksSuffice(t *testing.T) {
 				m.Disk.Size = size
 			}
 			p.stored = model.Volume{Size: int64(protocol.DataCapacity(md.DefaultShape(md.Internal, size, 1)))}
-			p.start = &newStart{state: model.State{Source: model.Source{Volumes: []model.Volume{p.stored}}}}
+			p.restore = &backupRestore{backup: model.Backup{Source: model.Source{Volumes: []model.Volume{p.stored}}}}
 			expectError(t, "equal disks", p.checkDisks(), "")
-			p.members[0].Disk.Sector, p.mostSector = 4096, 512
+			p.members[0].Disk.Sector, p.maxSector = 4096, 512
 			expectError(t, "larger sectors", p.checkDisks(), "sectors of 4096 bytes")
-			p.stored.Size, p.mostSector = int64(size), 0
+			p.stored.Size, p.maxSector = int64(size), 0
 			expectError(t, "meta data that were on another device", p.checkDisks(), "--meta-disk")
 		}
 	}

@@ -23,10 +23,10 @@ const firstMinor = 1
 type member struct {
 	node *provision.Node
 	*protocol.Survey
-	address netip.Addr // for replication
-	ask     func(protocol.Request) (*protocol.Reply, error)
-	isLocal bool      // The command runs on this node.
-	further []*member // The same node with the disk of each further volume.
+	address      netip.Addr // for replication
+	ask          func(protocol.Request) (*protocol.Reply, error)
+	isLocal      bool      // The command runs on this node.
+	extraVolumes []*member // The same node with the disk of each further volume.
 }
 
 // plan is what a run will do.
@@ -37,30 +37,30 @@ type plan struct {
 	witness *confedit.Witness // It is nil for none.
 
 	// The rest is for a new start.
-	start      *newStart
-	stored     model.Volume // The volume of the state that the disks of members get.
-	mostSector uint32       // The largest sector on which its data can be used, or 0.
-	further    []*plan      // There is one for each further volume, with members of its own.
+	restore      *backupRestore
+	stored       model.Volume // The volume of the state that the disks of members get.
+	maxSector    uint32       // The largest sector on which its data can be used, or 0.
+	extraVolumes []*plan      // There is one for each further volume, with members of its own.
 }
 
 // parts returns a plan for each volume.
-func (p *plan) parts() []*plan { return append([]*plan{p}, p.further...) }
+func (p *plan) parts() []*plan { return append([]*plan{p}, p.extraVolumes...) }
 
 // makePlan picks the addresses and choices. It does not judge the disks: checkDisks does.
 // start may be nil.
-func makePlan(spec *provision.Spec, members []*member, start *newStart) (*plan, error) {
-	p := &plan{spec: spec, members: members, start: start}
+func makePlan(spec *provision.Spec, members []*member, start *backupRestore) (*plan, error) {
+	p := &plan{spec: spec, members: members, restore: start}
 	if start != nil {
-		p.stored = start.state.Volumes[0]
+		p.stored = start.backup.Volumes[0]
 	}
 	for i := range spec.ExtraVolumes {
-		part := &plan{spec: spec, start: start, stored: start.state.Volumes[i+1]}
+		part := &plan{spec: spec, restore: start, stored: start.backup.Volumes[i+1]}
 		for _, m := range members {
 			if m.Disk != nil {
-				part.members = append(part.members, m.further[i])
+				part.members = append(part.members, m.extraVolumes[i])
 			}
 		}
-		p.further = append(p.further, part)
+		p.extraVolumes = append(p.extraVolumes, part)
 	}
 	for i, m := range members {
 		if !provision.NodeName().MatchString(m.Name) {
@@ -82,7 +82,7 @@ func makePlan(spec *provision.Spec, members []*member, start *newStart) (*plan, 
 	if err := p.choose(); err != nil {
 		return nil, err
 	}
-	for i, part := range p.further {
+	for i, part := range p.extraVolumes {
 		part.choices = choices{secret: fmt.Sprint(p.secret, "/", part.stored.Number), minor: p.minor + 1 + i} // The secret only makes the stamps.
 	}
 	return p, nil
@@ -187,11 +187,11 @@ func firstFree(from int, taken []int) int {
 
 // prepared reports whether an earlier run has made the meta data of m.
 func (p *plan) prepared(m *member) bool {
-	return m.Disk != nil && (m.MetaCarrier().Stamp == p.stamp(m.Name) || m.MetaCarrier().Stamp == p.zeroStamp(m.Name))
+	return m.Disk != nil && (m.MetaDevice().Stamp == p.stamp(m.Name) || m.MetaDevice().Stamp == p.zeroStamp(m.Name))
 }
 
 // inUse reports whether the disk of m has data of this resource.
-func (p *plan) inUse(m *member) bool { return p.prepared(m) && m.MetaCarrier().MetaUsed }
+func (p *plan) inUse(m *member) bool { return p.prepared(m) && m.MetaDevice().MetaUsed }
 
 // source returns the node whose data all others get, or nil if the resource has data already.
 func (p *plan) source() (first *member) {
@@ -199,7 +199,7 @@ func (p *plan) source() (first *member) {
 		return nil
 	}
 	for _, m := range p.members {
-		isBetter := first == nil || p.endsAsZeroes(m) && (!p.endsAsZeroes(first) || p.start != nil && m.isLocal)
+		isBetter := first == nil || p.endsAsZeroes(m) && (!p.endsAsZeroes(first) || p.restore != nil && m.isLocal)
 		if m.node.Keep || m.Disk != nil && isBetter {
 			first = m
 		}
@@ -210,7 +210,7 @@ func (p *plan) source() (first *member) {
 // show prints the plan for a person.
 func (p *plan) show(w io.Writer) {
 	fmt.Fprintf(w, "Plan for the resource %s: a volume of %s, /dev/drbd%d on each node, TCP port %d.\n", p.spec.Resource, prose.Size(p.volumeSize()), p.minor, p.port)
-	for _, part := range p.further {
+	for _, part := range p.extraVolumes {
 		fmt.Fprintf(w, "Volume %d has %s, and is /dev/drbd%d.\n", part.stored.Number, prose.Size(part.volumeSize()), part.minor)
 	}
 	for _, m := range p.members {
@@ -240,8 +240,8 @@ func (p *plan) show(w io.Writer) {
 	default:
 		fmt.Fprintf(w, "After a failure, writes go on only where %d of the %d nodes reach each other.\n", len(p.members)/2+1, len(p.members))
 	}
-	if p.start != nil {
-		p.showStart(w)
+	if p.restore != nil {
+		p.showRestore(w)
 	}
 }
 
@@ -280,14 +280,14 @@ func (p *plan) metaSteps(m *member) (steps []string) {
 	if bit := p.shapeAt(m.Disk.Size).BytesPerBit; m.MetaDisk == nil && bit > unit.BlockSize {
 		steps = append(steps, fmt.Sprintf("Their bitmap gets one bit for each %d KiB, so that the backup fits.", bit>>10))
 	}
-	return append(steps, p.spec.DescribeChecksums(m.node.Disk, p.sumsOf(m), p.shapeAt(m.Disk.Size)))
+	return append(steps, p.spec.DescribeChecksums(m.node.Disk, p.checksumsOf(m), p.shapeAt(m.Disk.Size)))
 }
 
 func (p *plan) stepsOf(m *member) (steps []string) {
 	add := func(format string, args ...any) { steps = append(steps, fmt.Sprintf(format, args...)) }
 	steps, metaSteps := p.diskSteps(m), p.metaSteps(m)
-	for i, same := range m.further {
-		steps, metaSteps = append(steps, p.further[i].diskSteps(same)...), append(metaSteps, p.further[i].metaSteps(same)...)
+	for i, same := range m.extraVolumes {
+		steps, metaSteps = append(steps, p.extraVolumes[i].diskSteps(same)...), append(metaSteps, p.extraVolumes[i].metaSteps(same)...)
 	}
 	if m.Existing == "" {
 		add("Write %s.", m.File)
@@ -310,8 +310,8 @@ func (p *plan) stepsOf(m *member) (steps []string) {
 	return steps
 }
 
-// sumsOf returns the wish for the disk of a node.
-func (p *plan) sumsOf(m *member) *protocol.ChecksumRequest {
+// checksumsOf returns the wish for the disk of a node.
+func (p *plan) checksumsOf(m *member) *protocol.ChecksumRequest {
 	w := p.spec.ChecksumRequestFor(m.Disk, m.MetaDisk, max(uint64(p.stored.Size), p.keptBytes()))
 	if w == nil {
 		return nil

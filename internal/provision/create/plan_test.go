@@ -109,7 +109,7 @@ func TestCheckDisks(t *testing.T) {
 		c.change(p, p.members[0], p.members[1])
 		err := p.checkDisks()
 		expectError(t, c.name, err, c.want)
-		if keeper := p.spec.KeptNode(); err == nil && keeper != nil && p.source().node != keeper {
+		if kept := p.spec.KeptNode(); err == nil && kept != nil && p.source().node != kept {
 			t.Errorf("%s: the data come from %s", c.name, p.source().Name)
 		}
 	}

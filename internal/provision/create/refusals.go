@@ -23,7 +23,7 @@ func (p *plan) checkDisks() error {
 			all = append(all, fmt.Errorf("%s: %w", m.node.Host, err))
 		}
 	}
-	for _, part := range p.further {
+	for _, part := range p.extraVolumes {
 		all = append(all, part.checkDisks())
 	}
 	return errors.Join(all...)
@@ -49,7 +49,7 @@ func (p *plan) checkFree(m *member) error {
 
 // checkContent refuses to destroy data unless the command line says whose data shall stay.
 func (p *plan) checkContent(m *member) error {
-	n, keeper := m.node, p.spec.KeptNode()
+	n, kept := m.node, p.spec.KeptNode()
 	switch {
 	case m.MetaDisk != nil && m.MetaDisk.Content != "" && !n.Overwrite && !p.prepared(m):
 		return fmt.Errorf("the meta disk %s holds %s. Choose another one, or give these data up with --overwrite %s", n.MetaDisk, m.MetaDisk.Content, n.Name())
@@ -57,9 +57,9 @@ func (p *plan) checkContent(m *member) error {
 		return fmt.Errorf("the data on %s cannot stay, because %s has data already, which this disk would get. Make another resource for them", n.Disk, p.spec.Resource)
 	case n.Keep && m.Disk.Content == "" && slices.ContainsFunc(p.members, func(o *member) bool { return o.Disk != nil && o.Disk.Content != "" && !o.node.Overwrite }):
 		return fmt.Errorf("%s looks empty, but --keep-data names this node. Check the names of node and disk", n.Disk)
-	case m.Disk.Content != "" && p.start != nil && !n.Overwrite:
+	case m.Disk.Content != "" && p.restore != nil && !n.Overwrite:
 		return fmt.Errorf("%s holds %s. To destroy them, add --overwrite %s", n.Disk, m.Disk.Content, n.Name())
-	case m.Disk.Content != "" && keeper == nil && !n.Overwrite:
+	case m.Disk.Content != "" && kept == nil && !n.Overwrite:
 		return fmt.Errorf("%s holds %s.\nTo replicate these data to the other nodes, add --keep-data %s. To destroy them, add --overwrite %[3]s", n.Disk, m.Disk.Content, n.Name())
 	}
 	return nil
@@ -77,23 +77,23 @@ func (p *plan) checkRoom(m *member) error {
 	if usable == 0 {
 		return fmt.Errorf("%s has only %d KiB, which leaves no room for data beside the meta data. Make it larger, or choose another disk", n.Disk, m.Disk.Size>>10)
 	}
-	if p.start != nil {
+	if p.restore != nil {
 		return p.checkStoredRoom(m)
 	}
 	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
 	if at < 0 {
 		return nil
 	}
-	keeper, need := p.members[at], p.keptBytes()
+	kept, need := p.members[at], p.keptBytes()
 	if usable >= need {
 		return nil
 	}
 	external := fmt.Sprintf("put the meta data on another device of at least %d KiB with --meta-disk %s:/dev/DEVICE", metaSize>>10, n.Name())
 	switch missing := p.growthFor(m, need) >> 10; {
-	case m != keeper && m.MetaDisk == nil && m.Disk.Size >= need:
-		return fmt.Errorf("%s is too small for the data of %s and the meta data: %d KiB are missing. Make it larger, or %s", n.Disk, keeper.Name, missing, external)
-	case m != keeper || m.MetaDisk != nil:
-		return fmt.Errorf("%s is too small for the data of %s: %d KiB are missing. Make it larger, or choose another disk", n.Disk, keeper.Name, missing)
+	case m != kept && m.MetaDisk == nil && m.Disk.Size >= need:
+		return fmt.Errorf("%s is too small for the data of %s and the meta data: %d KiB are missing. Make it larger, or %s", n.Disk, kept.Name, missing, external)
+	case m != kept || m.MetaDisk != nil:
+		return fmt.Errorf("%s is too small for the data of %s: %d KiB are missing. Make it larger, or choose another disk", n.Disk, kept.Name, missing)
 	case m.Disk.ContentSize == 0:
 		return fmt.Errorf("%s holds %s that may reach to its end, where the meta data would overwrite %d KiB. To keep them, %s", n.Disk, m.Disk.Content, (need-usable)>>10, external)
 	default:
@@ -108,10 +108,10 @@ func (p *plan) keptBytes() uint64 {
 	if at < 0 || p.members[at].Disk.Content == "" {
 		return 0
 	}
-	keeper := p.members[at]
-	need := cmp.Or(keeper.Disk.ContentSize, keeper.Disk.Size)
-	if p.inUse(keeper) {
-		need = min(need, p.usable(keeper))
+	kept := p.members[at]
+	need := cmp.Or(kept.Disk.ContentSize, kept.Disk.Size)
+	if p.inUse(kept) {
+		need = min(need, p.usable(kept))
 	}
 	return need
 }
@@ -123,21 +123,21 @@ func (p *plan) checkSector(m *member) error {
 	if at < 0 {
 		return nil
 	}
-	keeper := p.members[at]
-	most := max(keeper.Disk.Sector, keeper.Disk.ContentSector)
+	kept := p.members[at]
+	most := max(kept.Disk.Sector, kept.Disk.ContentSector)
 	if m.Disk.Sector <= most {
 		return nil
 	}
 	return fmt.Errorf("%s has sectors of %d bytes, and the volume would get them too. But the %s on %s are made for sectors of at most %d bytes, and could not be used any more.\n"+
-		"Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them), or make an empty volume and copy the files to it", m.node.Disk, m.Disk.Sector, keeper.Disk.Content, keeper.Name, most)
+		"Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them), or make an empty volume and copy the files to it", m.node.Disk, m.Disk.Sector, kept.Disk.Content, kept.Name, most)
 }
 
 // usable returns the bytes that the disk of m has for data.
 func (p *plan) usable(m *member) uint64 { return p.usableAt(m, m.Disk.Size) }
 
-// offer returns how much of that the checksums leave to the volume.
-func (p *plan) offer(m *member) uint64 {
-	return cmp.Or(p.sumsOf(m).DataCapacity(p.shapeAt(m.Disk.Size)), p.usable(m))
+// capacity returns how much of that the checksums leave to the volume.
+func (p *plan) capacity(m *member) uint64 {
+	return cmp.Or(p.checksumsOf(m).DataCapacity(p.shapeAt(m.Disk.Size)), p.usable(m))
 }
 
 func (p *plan) usableAt(m *member, size uint64) uint64 {
@@ -170,7 +170,7 @@ func (p *plan) volumeSize() uint64 {
 	size := uint64(math.MaxUint64)
 	for _, m := range p.members {
 		if m.Disk != nil {
-			size = min(size, p.offer(m))
+			size = min(size, p.capacity(m))
 		}
 	}
 	return size

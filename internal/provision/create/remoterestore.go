@@ -13,34 +13,34 @@ import (
 // This file has both sides of the steps that a new start adds. The blocks of the state go through the agent's session if
 // the command is not typed on a node with a disk, so the nodes need no way to the folder.
 
-// farResource is a restore.Destination behind an agent.
-type farResource struct {
+// remoteResource is a restore.Destination behind an agent.
+type remoteResource struct {
 	member *member
 	last   control.Restore
 }
 
-func (r *farResource) ask(q protocol.RestoreRequest) error {
-	reply, err := r.member.ask(protocol.Request{Step: protocol.StepRestore, Start: &q})
+func (r *remoteResource) ask(q protocol.RestoreRequest) error {
+	reply, err := r.member.ask(protocol.Request{Step: protocol.StepRestore, Restore: &q})
 	if err == nil {
-		r.last = reply.Start.Last
+		r.last = reply.Restore.Last
 	}
 	return err
 }
 
-func (r *farResource) Last() control.Restore { return r.last }
+func (r *remoteResource) Last() control.Restore { return r.last }
 
-func (r *farResource) IsInPlace() bool { return true }
+func (r *remoteResource) IsInPlace() bool { return true }
 
-func (r *farResource) Remember(_ context.Context, next control.Restore) error {
+func (r *remoteResource) Remember(_ context.Context, next control.Restore) error {
 	return r.ask(protocol.RestoreRequest{Remember: &next})
 }
 
-func (r *farResource) Open(_ context.Context, volumes []model.Volume) (targets []restore.Target, _ error) {
+func (r *remoteResource) Open(_ context.Context, volumes []model.Volume) (targets []restore.VolumeTarget, _ error) {
 	if err := r.ask(protocol.RestoreRequest{Open: volumes}); err != nil {
 		return nil, err
 	}
 	for i := range volumes {
-		targets = append(targets, &farTarget{to: r, next: protocol.WriteRequest{Target: i}})
+		targets = append(targets, &remoteTarget{to: r, next: protocol.WriteRequest{Target: i}})
 	}
 	return targets, nil
 }
@@ -48,14 +48,14 @@ func (r *farResource) Open(_ context.Context, volumes []model.Volume) (targets [
 // bytesPerRequest is large enough for the round trips not to count.
 const bytesPerRequest = 4 << 20
 
-// farTarget gathers pieces into requests.
-type farTarget struct {
-	to    *farResource
+// remoteTarget gathers pieces into requests.
+type remoteTarget struct {
+	to    *remoteResource
 	next  protocol.WriteRequest
 	bytes int64
 }
 
-func (t *farTarget) add(p protocol.Piece) error {
+func (t *remoteTarget) add(p protocol.Piece) error {
 	t.next.Pieces = append(t.next.Pieces, p)
 	if t.bytes += int64(len(p.Data)) + p.Zeroes; t.bytes < bytesPerRequest {
 		return nil
@@ -63,26 +63,26 @@ func (t *farTarget) add(p protocol.Piece) error {
 	return t.send()
 }
 
-func (t *farTarget) send() error {
+func (t *remoteTarget) send() error {
 	q := t.next
 	t.next, t.bytes = protocol.WriteRequest{Target: q.Target}, 0
 	return t.to.ask(protocol.RestoreRequest{Write: &q})
 }
 
-func (t *farTarget) Write(data []byte, offset int64) error {
+func (t *remoteTarget) Write(data []byte, offset int64) error {
 	return t.add(protocol.Piece{Offset: offset, Data: slices.Clone(data)})
 }
 
-func (t *farTarget) Zero(offset, length int64) error {
+func (t *remoteTarget) Zero(offset, length int64) error {
 	return t.add(protocol.Piece{Offset: offset, Zeroes: length})
 }
 
-func (t *farTarget) Finish() error {
+func (t *remoteTarget) Finish() error {
 	t.next.Finishes = true
 	return t.send()
 }
 
-func (t *farTarget) Close() error {
+func (t *remoteTarget) Close() error {
 	t.next = protocol.WriteRequest{Target: t.next.Target, Closes: true}
 	return t.send()
 }

@@ -44,13 +44,13 @@ func (c choices) stamp(node string) uint64 { return provision.Stamp(c.secret, no
 func (p *plan) configText() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	var carried []config.Setting
-	if p.start != nil {
-		carried = p.start.carried
+	var inherited []config.Setting
+	if p.restore != nil {
+		inherited = p.restore.inherited
 	}
-	carried = slices.Concat(carried, p.spec.Options)
+	inherited = slices.Concat(inherited, p.spec.Options)
 	section := func(kind config.Section, own ...string) {
-		if lines := withCarried(own, kind, carried); len(lines) > 0 {
+		if lines := withInherited(own, kind, inherited); len(lines) > 0 {
 			line("\t%v {\n\t\t%s\n\t}", kind, strings.Join(lines, "\n\t\t"))
 		}
 	}
@@ -65,7 +65,7 @@ func (p *plan) configText() string {
 	}
 	section(config.SectionOptions, options...)
 	net := []string{"protocol C;", "cram-hmac-alg sha256;", `shared-secret "` + p.secret + `";`, "verify-alg sha256;"}
-	if !slices.ContainsFunc(carried, func(s config.Setting) bool { return s.Option.Name == "tls" && s.Value == "no" }) {
+	if !slices.ContainsFunc(inherited, func(s config.Setting) bool { return s.Option.Name == "tls" && s.Value == "no" }) {
 		net = append(net, provision.RequireEncryptionLines...)
 	}
 	section(config.SectionNet, net...)
@@ -78,7 +78,7 @@ func (p *plan) configText() string {
 		for i, part := range p.parts() {
 			n := m.node
 			if i > 0 && n.Disk != "" {
-				n = m.further[i-1].node
+				n = m.extraVolumes[i-1].node
 			}
 			line("\t\tvolume %d {", part.stored.Number)
 			line("\t\t\tdevice minor %d;", p.minor+i)

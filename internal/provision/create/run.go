@@ -37,9 +37,9 @@ func Run(spec *provision.Spec, mode provision.Mode, std provision.Streams) error
 	if err != nil {
 		return provision.Unchanged(err)
 	}
-	var start *newStart
+	var start *backupRestore
 	if spec.From != nil {
-		if start, err = openOrigin(spec, members, std.Err); err != nil {
+		if start, err = openBackup(spec, members, std.Err); err != nil {
 			return provision.Unchanged(err)
 		}
 		defer start.from.Close() // Until then the folder does not remove the state.
@@ -49,7 +49,7 @@ func Run(spec *provision.Spec, mode provision.Mode, std provision.Streams) error
 		return provision.Unchanged(err)
 	}
 	if start != nil {
-		p.prepareStart(std.Err)
+		p.prepareRestore(std.Err)
 	}
 	refusal := errors.Join(p.checkDisks(), p.checkZeroes(), p.checkConfig())
 	if mode == provision.Print {
@@ -72,13 +72,13 @@ func Run(spec *provision.Spec, mode provision.Mode, std provision.Streams) error
 	if mode == provision.Ask && !provision.Confirmed(std) {
 		return provision.Unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
 	}
-	if err := p.checkState(); err != nil {
+	if err := p.verifyBackup(); err != nil {
 		return provision.Unchanged(err)
 	}
 	if err := p.carryOut(std); err != nil {
 		return fmt.Errorf("%w\n%s is not complete yet. Remove the cause and repeat the same command: it goes on where it stopped", err, spec.Resource)
 	}
-	p.spreadMessages(std)
+	p.spreadNotifySettings(std)
 	return nil
 }
 
@@ -97,14 +97,14 @@ func surveyAll(spec *provision.Spec, join func(*provision.Node) (*member, error)
 		if err != nil {
 			return nil, err
 		}
-		for _, further := range spec.ExtraVolumes {
-			if same, lacksDisk := further.Node(n.Host); lacksDisk == nil {
+		for _, extraVolumes := range spec.ExtraVolumes {
+			if same, lacksDisk := extraVolumes.Node(n.Host); lacksDisk == nil {
 				same.Overwrite = n.Overwrite
 				other, err := join(same)
 				if err != nil {
 					return nil, err
 				}
-				m.further = append(m.further, other)
+				m.extraVolumes = append(m.extraVolumes, other)
 			}
 		}
 		members = append(members, m)
@@ -135,8 +135,8 @@ func (p *plan) carryOut(std provision.Streams) error {
 			fmt.Fprintf(out, "%s %s.\n", m.Name, stage.done)
 		}
 	}
-	if p.start != nil {
-		return p.finishStart(std)
+	if p.restore != nil {
+		return p.finishRestore(std)
 	}
 	source := p.source()
 	if source == nil {
@@ -182,16 +182,16 @@ func (p *plan) checkConfig() error {
 }
 
 func (p *plan) request(s protocol.Step, m *member) protocol.Request {
-	q := protocol.Request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size), Sums: p.sumsOf(m), Zeroes: p.zeroes(m), Spare: p.spareRoomOf(m)}
+	q := protocol.Request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size), Checksums: p.checksumsOf(m), Zeroes: p.zeroes(m), Spare: p.spareRoomOf(m)}
 	if q.Zeroes {
 		q.Stamp = p.zeroStamp(m.Name)
 	} else if p.prepared(m) {
-		q.Stamp = m.MetaCarrier().Stamp
+		q.Stamp = m.MetaDevice().Stamp
 	}
 	return q
 }
 
-func (p *plan) spreadMessages(std provision.Streams) {
+func (p *plan) spreadNotifySettings(std provision.Streams) {
 	var all []provision.NotifyHost
 	for _, m := range p.members {
 		all = append(all, provision.NotifyHost{Host: m.node.Host, HasMessages: m.HasMessages, Stays: true})

@@ -28,7 +28,7 @@ func (p *plan) zeroes(m *member) bool {
 
 // spareRoomOf returns the part of a disk that init does not zero, and that the volume does not use because another disk is smaller.
 func (p *plan) spareRoomOf(m *member) protocol.SpareRoom {
-	if m.Disk == nil || p.zeroes(m) || p.offer(m) <= p.volumeSize() {
+	if m.Disk == nil || p.zeroes(m) || p.capacity(m) <= p.volumeSize() {
 		return protocol.SpareRoom{}
 	}
 	return protocol.SpareRoom{From: p.volumeSize(), IsKept: m.node.Keep}
@@ -36,12 +36,12 @@ func (p *plan) spareRoomOf(m *member) protocol.SpareRoom {
 
 // endsAsZeroes reports whether all disks of a node are zero when the resource comes up.
 func (p *plan) endsAsZeroes(m *member) bool {
-	for i, same := range m.further {
-		if !p.further[i].endsAsZeroes(same) {
+	for i, same := range m.extraVolumes {
+		if !p.extraVolumes[i].endsAsZeroes(same) {
 			return false
 		}
 	}
-	return p.zeroes(m) || m.Disk != nil && p.wantsZeroes() && m.MetaCarrier().Stamp == p.zeroStamp(m.Name)
+	return p.zeroes(m) || m.Disk != nil && p.wantsZeroes() && m.MetaDevice().Stamp == p.zeroStamp(m.Name)
 }
 
 // skipsResync reports whether there are several disks, and all of them are zero.
@@ -72,7 +72,7 @@ func (p *plan) showZeroes(w io.Writer) {
 		return
 	}
 	fmt.Fprint(w, provision.SlowZeroesText(slowest.node.Disk, slowest.Name, slowest.Disk.Size))
-	if p.start == nil {
+	if p.restore == nil {
 		fmt.Fprintf(w, " With --keep-data %s the volume can be used at once, and shows what that disk holds.", p.source().node.Name())
 	}
 	fmt.Fprintln(w)

@@ -170,7 +170,7 @@ func (c *job) showDestruction(w io.Writer, nodes []*nodeset.Node, wipe bool) {
 				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay.\n", v)
 			}
 		}
-		showLeftoverPlan(w, &p.Kept, wipe)
+		showLeftoverPlan(w, &p.Leftovers, wipe)
 		fmt.Fprintf(w, "  Remove the votes, and the resource from %s.\n", p.File)
 	}
 }

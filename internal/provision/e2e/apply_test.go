@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
@@ -181,7 +181,7 @@ func TestDestroy(t *testing.T) {
 	// beta is as if the resource had just got its name in the configuration.
 	beta.Run("urbdadm", "down", "demo")
 	put(t, beta, "/var/lib/urbd/scrub/demo/1.1.1.blocks", "saved", 0o600)
-	if err := (kept.Roots{kept.VarLib: beta.Root("/var/lib/urbd")}).Rename("demo", "former", nil); err != nil {
+	if err := (statefile.Roots{statefile.VarLib: beta.Root("/var/lib/urbd")}).Rename("demo", "former", nil); err != nil {
 		t.Fatal(err)
 	}
 	w.on("alpha", "urbdadm destroy demo --yes --wipe --without gamma")

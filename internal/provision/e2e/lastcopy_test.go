@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-func rotBlock(n *native.Node, at int64) {
+func corruptBlock(n *native.Node, at int64) {
 	n.Shell(fmt.Sprintf("dd if=/dev/urandom of=/dev/sdb bs=4k seek=%d count=1 oflag=direct,sync status=none", at/4096))
 }
 
@@ -26,17 +26,17 @@ func expectBlock(t *testing.T, n *native.Node, at int64, want []byte) {
 }
 
 // Nobody has read the rotten blocks when the disk with the only good copy goes.
-func TestApply_MendsFromTheDiskThatGoes(t *testing.T) {
+func TestApply_RepairsFromTheDiskThatGoes(t *testing.T) {
 	w := newWorkshop(t, "alpha:/dev/sdb beta:/dev/sdb gamma:/dev/sdb", "alpha", "beta", "gamma")
 	alpha, beta := w.Nodes[0], w.Nodes[1]
 	data := noise(1, 4096)
 	write(t, alpha, 1, 2*mib, data)
-	rotBlock(alpha, 2*mib)
-	rotBlock(beta, 2*mib)
+	corruptBlock(alpha, 2*mib)
+	corruptBlock(beta, 2*mib)
 	expectOrder(t, w.apply(alpha, threeNodes), "First a scrub reads all copies", "Comparing all copies while gamma")
 	expectBlock(t, alpha, 2*mib, data)
 
-	rotBlock(alpha, 2*mib)
+	corruptBlock(alpha, 2*mib)
 	w.apply(alpha, "alpha:/dev/sdb beta:/dev/sdc gamma:none")
 	expectBlock(t, alpha, 2*mib, data)
 }
@@ -48,7 +48,7 @@ func TestApply_KeepsTheLastGoodCopy(t *testing.T) {
 	data := noise(1, 4096)
 	write(t, alpha, 1, 2*mib, data)
 	w.await(alpha, "the demotion", "urbdadm secondary demo")
-	rotBlock(alpha, 2*mib)
+	corruptBlock(alpha, 2*mib)
 	said := alpha.Fails(command("apply demo --yes alpha:/dev/sdb beta:/dev/sdc")...).Stderr
 	expectText(t, said, "the disk of beta may have the last good copy", "alpha has no good copy of the block at offset 2097152", "urbdadm primary demo")
 
@@ -65,12 +65,12 @@ func TestApply_RefusesWhileCopiesDiffer(t *testing.T) {
 	alpha := w.Nodes[0]
 	data := noise(1, 4096)
 	write(t, alpha, 1, 2*mib, data)
-	rotBlock(alpha, 2*mib)
+	corruptBlock(alpha, 2*mib)
 	expectText(t, alpha.Fails(command("apply demo --yes "+threeNodes)...).Stderr, "the copy of alpha is outvoted at offset 2097152", "--repair")
 	alpha.Run("urbdadm", "scrub", "demo", "--repair")
 	w.apply(alpha, threeNodes)
 
-	rotBlock(alpha, 2*mib)
+	corruptBlock(alpha, 2*mib)
 	const replaced = "alpha:/dev/sdb beta:/dev/sdc gamma:none"
 	expectText(t, alpha.Fails(command("apply demo --yes "+replaced)...).Stderr, "nothing says which is right", "--keep NODE")
 	alpha.Run("urbdadm", "scrub", "demo", "--keep", "beta")

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 	"github.com/urbd/urbd/scripts/test/native"
@@ -47,7 +47,7 @@ var features = []feature{
 		l.sh(l.beta, "grep -q 'urbd on beta: test' /srv/pages; rm /srv/pages")
 	}},
 	{name: "scrub", on: func(l *life) {
-		l.rot(l.beta, 8192)
+		l.corrupt(l.beta, 8192)
 		l.sh(l.alpha, "urbdadm scrub NAME --repair --keep alpha --yes || true")
 		l.sh(l.alpha, "grep -rqF "+mark+" /var/lib/urbd/scrub/NAME")
 	}, before: func(l *life) {
@@ -151,7 +151,7 @@ func (l *life) write(m *servicelab.Machine, data []byte) {
 	}
 }
 
-func (l *life) rot(m *servicelab.Machine, at int64) {
+func (l *life) corrupt(m *servicelab.Machine, at int64) {
 	f, err := os.OpenFile(m.Disk(0).Path, os.O_WRONLY|os.O_SYNC, 0)
 	l.must(err)
 	defer f.Close()
@@ -194,7 +194,7 @@ func (l *life) rename(to string, refusal func(words []string), do func(m *servic
 		do(m, to)
 		l.says(m, "urbdadm health || true", "urbd@NAME.service")
 		l.sh(m, "systemctl disable urbd@NAME; systemctl enable urbd@"+to)
-		if left := l.roots(m).Find(from, func(r *kept.Row) bool { return r.Root != kept.Run }); len(left) > 0 {
+		if left := l.roots(m).Find(from, func(r *statefile.Row) bool { return r.Root != statefile.Run }); len(left) > 0 {
 			l.t.Fatalf("%s still has %+v", m.Name, left)
 		}
 	}
@@ -217,8 +217,8 @@ func (l *life) editName(m *servicelab.Machine, from, to string) {
 	m.Sh(fmt.Sprintf(`sed -i -E 's/^resource "?%s"? /resource %s /' /etc/urbd.d/demo.res`, from, to))
 }
 
-func (l *life) roots(m *servicelab.Machine) (roots kept.Roots) {
-	for i, root := range kept.Usual() {
+func (l *life) roots(m *servicelab.Machine) (roots statefile.Roots) {
+	for i, root := range statefile.Usual() {
 		roots[i] = m.Path(root)
 	}
 	return roots
@@ -230,12 +230,12 @@ func (l *life) expectOnlyRows() {
 	for _, m := range l.servers {
 		roots := l.roots(m)
 		lab.Eventually(l.t, 10*time.Second, "a row for each file of "+m.Name, func() (unknown error) { // A draft goes in a moment.
-			known := roots.Find("", func(*kept.Row) bool { return true })
-			for _, root := range []string{roots[kept.VarLib], roots[kept.Run], roots[kept.Etc]} {
+			known := roots.Find("", func(*statefile.Row) bool { return true })
+			for _, root := range []string{roots[statefile.VarLib], roots[statefile.Run], roots[statefile.Etc]} {
 				unknown = errors.Join(unknown, filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
-					isIn := func(f kept.File) bool { return strings.HasPrefix(path+"/", f.Path+"/") }
+					isIn := func(f statefile.File) bool { return strings.HasPrefix(path+"/", f.Path+"/") }
 					if err == nil && !e.IsDir() && !slices.ContainsFunc(known, isIn) {
-						return fmt.Errorf("%s is not in internal/kept/table.go", path)
+						return fmt.Errorf("%s is not in internal/statefile/table.go", path)
 					}
 					return err
 				}))
@@ -305,7 +305,9 @@ func TestEveryFeatureThroughAWholeLife(t *testing.T) {
 
 	l.says(l.alpha, "urbdadm backup --list "+backups, "edited")
 	for _, m := range all {
-		if left := l.roots(m).Find("", func(r *kept.Row) bool { return r.AtEnd != kept.ByOwner && r.Root != kept.Run || r.Steps != "" }); len(left) > 0 {
+		if left := l.roots(m).Find("", func(r *statefile.Row) bool {
+			return r.AtEnd != statefile.ByOwner && r.Root != statefile.Run || r.Steps != ""
+		}); len(left) > 0 {
 			t.Errorf("%s still has %+v", m.Name, left)
 		}
 		if found, _ := m.TrySh("grep -rlsF -D skip --exclude-dir=backups --exclude-dir=journal " + mark + " /var/lib/urbd /var/log /run /etc /srv /mnt /dev/shm"); found != "" {

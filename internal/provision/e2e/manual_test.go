@@ -22,7 +22,7 @@ func TestManual_FirstSteps(t *testing.T) {
 func followFirstSteps(t *testing.T, leftOut string) {
 	r := newReader(t, "alpha", "beta", "gamma")
 	alpha, beta := r.Nodes[0], r.Nodes[1]
-	byHand := map[string]func(){"Pull a cable": alpha.Cut, "Put it back": alpha.Mend}
+	byHand := map[string]func(){"Pull a cable": alpha.Cut, "Put it back": alpha.Reconnect}
 	for _, s := range sectionsOf(t, "first-steps.md") {
 		if s.heading == serviceHeading { // The rest needs systemd, and is in TestManual_FirstService.
 			break
@@ -184,7 +184,7 @@ var tasks = map[string]task{
 		r.node("alpha").Cut()
 		r.await(r.node("beta"), "the loss of alpha", lostAlpha)
 		r.await(r.node("beta"), "the promotion", "urbdadm primary demo")
-		r.node("alpha").Mend()
+		r.node("alpha").Reconnect()
 	}},
 	"All nodes were off": {copies: 2, before: func(r *reader) {
 		r.Each(r.cutPower)

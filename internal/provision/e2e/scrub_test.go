@@ -26,22 +26,22 @@ func TestManual_Scrub(t *testing.T) {
 		return said
 	}
 	// These blocks were never written, so no checksum decides.
-	rot := func(block string) {
+	corrupt := func(block string) {
 		r.on("alpha", "dd if=/dev/urandom of=/dev/sdb bs=4k count=2 oflag=direct seek="+block)
 	}
 
-	rot("8")
+	corrupt("8")
 	enter("urbdadm scrub demo", "1", "demo: Differences remain in 2 blocks.", "left: 8 KiB at offset 32768 of volume 0: the majority outvotes alpha",
 		"next: 'urbdadm scrub demo --repair' saves the outvoted copies, and overwrites them.")
 	enter("urbdadm scrub demo --status", "1")
 	enter("urbdadm scrub demo --repair", "0")
 	first := regexp.MustCompile(`\d{9,}`).FindString(enter("urbdadm scrub demo --list-saved", "0"))
 	enter("urbdadm scrub demo --undo", "0")
-	rot("16")
+	corrupt("16")
 	enter("urbdadm scrub demo --keep beta", "0")
 	enter("urbdadm scrub demo --undo --keep alpha", "0")
 	enter("urbdadm scrub demo --undo --id "+first, "1") // The blocks have other contents by now.
-	rot("8")
+	corrupt("8")
 	enter("urbdadm scrub demo/0 --keep beta --offset 32768 --length 8K", "0", "mended: 2 blocks") // They have checksums by now.
 	enter("urbdadm scrub demo/0 --keep beta --offset 7341056", "0", "are equal")
 	enter("urbdadm scrub demo --stop", "0", "No scrub is under way")

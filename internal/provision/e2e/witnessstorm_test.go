@@ -20,8 +20,8 @@ import (
 var farLine = lab.Netem{Delay: 50 * time.Millisecond, Loss: 2}
 
 const (
-	stormBlocks   = 64
-	stormPatience = 3 * time.Minute
+	stormBlocks  = 64
+	stormTimeout = 3 * time.Minute
 )
 
 // witnessStorm is two servers behind address translation and a far witness. It plays the promoter, and writes numbered blocks.
@@ -53,14 +53,19 @@ var witnessTroubles = []struct {
 		s.failOver()
 		s.startWriter(old, tenure)
 		s.awaitWrites()
-		old.Mend()
+		old.Reconnect()
 		s.eventually("the demotion", func() error { return s.try(old, "secondary", "--force") })
 		s.hangUp(old)
 	}},
 	{"the witness dies", func(s *witnessStorm) { s.witness.Kill(); s.awaitWrites(); s.startWitness() }},
 	{"the Primary dies", func(s *witnessStorm) { old := s.primary; s.cutPower(old); s.failOver(); s.boot(old) }},
 	{"the Secondary dies", func(s *witnessStorm) { s.cutPower(s.secondary); s.awaitWrites(); s.boot(s.secondary) }},
-	{"the Secondary is cut off", func(s *witnessStorm) { s.secondary.Cut(); s.awaitWrites(); s.refuseSecondary(); s.secondary.Mend() }},
+	{"the Secondary is cut off", func(s *witnessStorm) {
+		s.secondary.Cut()
+		s.awaitWrites()
+		s.refuseSecondary()
+		s.secondary.Reconnect()
+	}},
 	{"the witness is cut off", func(s *witnessStorm) { s.far.Cut(); s.awaitLossOfWitness(); s.far.Degrade(farLine) }},
 	{"the routers get other addresses", func(s *witnessStorm) { s.translate(); s.awaitWrites() }},
 	{"the witness loses its folder", func(s *witnessStorm) {
@@ -138,11 +143,11 @@ func newWitnessStorm(t *testing.T) *witnessStorm {
 
 func (s *witnessStorm) eventually(what string, try func() error) {
 	s.t.Helper()
-	lab.Eventually(s.t, stormPatience, what, try)
+	lab.Eventually(s.t, stormTimeout, what, try)
 }
 
 func (s *witnessStorm) try(n *native.Node, verb string, words ...string) error {
-	out, err := n.Exec(stormPatience, "", append([]string{"urbdadm", verb, "demo"}, words...)...)
+	out, err := n.Exec(stormTimeout, "", append([]string{"urbdadm", verb, "demo"}, words...)...)
 	if err == nil && out.Status != 0 {
 		err = fmt.Errorf("%s: %s: %+v", n.Name, verb, out)
 	}
@@ -173,7 +178,7 @@ func (s *witnessStorm) cutPower(n *native.Node) {
 }
 
 func (s *witnessStorm) boot(n *native.Node) {
-	n.Mend()
+	n.Reconnect()
 	n.Boot()
 	n.Run("urbdadm", "up", "demo")
 }

@@ -35,8 +35,8 @@ func Prepare(resource string, needs map[int]uint64, stderr io.Writer) (_ *Plan, 
 	}
 	for i := 0; err == nil && i < len(r.nodes.All); i++ {
 		var reply *protocol.Reply
-		if reply, err = r.nodes.All[i].Session.Call(protocol.Request{Step: protocol.StepEnlarge, Start: &protocol.RestoreRequest{Needs: needs, IsTrial: true}}); err == nil {
-			r.Notes = append(r.Notes, reply.Start.Notes...)
+		if reply, err = r.nodes.All[i].Session.Call(protocol.Request{Step: protocol.StepEnlarge, Restore: &protocol.RestoreRequest{Needs: needs, DryRun: true}}); err == nil {
+			r.Notes = append(r.Notes, reply.Restore.Notes...)
 		}
 	}
 	if err != nil {
@@ -51,7 +51,7 @@ func (r *Plan) Run() error {
 	lead := r.nodes.Lead
 	others := slices.DeleteFunc(slices.Clone(r.nodes.All), func(p *nodeset.Node) bool { return p == lead })
 	for _, p := range append(others, lead) {
-		if _, err := p.Session.Call(protocol.Request{Step: protocol.StepEnlarge, Start: &protocol.RestoreRequest{Needs: r.needs}}); err != nil {
+		if _, err := p.Session.Call(protocol.Request{Step: protocol.StepEnlarge, Restore: &protocol.RestoreRequest{Needs: r.needs}}); err != nil {
 			return fmt.Errorf("%w\nBring %s up on all nodes, make this one Primary, and repeat the command", err, r.nodes.Resource)
 		}
 	}

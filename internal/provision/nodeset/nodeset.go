@@ -144,7 +144,7 @@ func (c *Set) reach(name string, h *protocol.Host) (p *Node, isNew bool, err err
 		ways = append(ways, h.Address.Addr)
 	}
 	for _, way := range ways {
-		if !provision.SshHost().MatchString(way) || protocol.HasName(c.Absent, name) || way != name && isKnownAs(way, name) {
+		if !provision.SSHHost().MatchString(way) || protocol.HasName(c.Absent, name) || way != name && isKnownAs(way, name) {
 			continue
 		}
 		found, err := c.contact(way, nil)
@@ -188,8 +188,8 @@ func (c *Set) Lock() error {
 		}
 	}
 	for _, p := range c.Reached() {
-		isStranger := func(name string) bool { return c.Find(name) == nil }
-		if c.Lead.Own() == nil || p.IsKnown && !c.LeadIsFormerNode() && slices.ContainsFunc(p.KnownNodes(), isStranger) {
+		isUnknown := func(name string) bool { return c.Find(name) == nil }
+		if c.Lead.Own() == nil || p.IsKnown && !c.LeadIsFormerNode() && slices.ContainsFunc(p.KnownNodes(), isUnknown) {
 			return fmt.Errorf("another run has just changed the nodes of %s. Repeat the command", c.Resource)
 		}
 	}

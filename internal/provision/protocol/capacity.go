@@ -22,7 +22,7 @@ func (w *ChecksumRequest) DataCapacity(shape md.Shape) uint64 {
 	if w == nil || err != nil {
 		return 0
 	}
-	if area, fits := mdfile.SumsArea(md.V09, l, mdfile.Needs{Used: unit.SectorsOf(w.Needs)}); fits {
+	if area, fits := mdfile.ChecksumsArea(md.V09, l, mdfile.Needs{Used: unit.SectorsOf(w.Needs)}); fits {
 		return area.Start
 	}
 	return 0
@@ -33,7 +33,7 @@ type DiskLayout struct {
 	Data, Meta *DiskFacts // meta is nil for internal meta data.
 	Slots      uint32
 	Need       uint64           // If it is not 0, the bitmap is made as coarse as it takes to leave so many bytes.
-	Sums       *ChecksumRequest // It is nil for a disk that is to have no checksums.
+	Checksums  *ChecksumRequest // It is nil for a disk that is to have no checksums.
 }
 
 func (d *DiskLayout) Shape() md.Shape {
@@ -48,7 +48,7 @@ func (d *DiskLayout) MaxCapacity() uint64 { return min(d.Data.Size, DataCapacity
 
 // Capacity returns the bytes to which the volume may grow on the disk.
 func (d *DiskLayout) Capacity() uint64 {
-	return cmp.Or(d.Sums.DataCapacity(d.Shape()), d.MaxCapacity())
+	return cmp.Or(d.Checksums.DataCapacity(d.Shape()), d.MaxCapacity())
 }
 
 func InUseError(path string) error {

@@ -46,12 +46,12 @@ type ChangeRequest struct {
 
 	Removed []string `json:"Removed,omitempty"` // StepWrite: these nodes leave the file, and cannot be told.
 
-	KeepsRoom  bool   `json:"KeepsRoom,omitzero"`  // StepZero, StepResize: the new room is not zeroed.
-	ZeroesFrom uint64 `json:"ZeroesFrom,omitzero"` // StepPrepare: the size of the volume. The daemon zeroes the rest of the disk.
+	KeepsNewSpace bool   `json:"KeepsRoom,omitzero"`  // StepZero, StepResize: the new room is not zeroed.
+	ZeroesFrom    uint64 `json:"ZeroesFrom,omitzero"` // StepPrepare: the size of the volume. The daemon zeroes the rest of the disk.
 
-	Newcomer uint32 `json:"Newcomer,omitzero"` // StepAccept: its node-id
+	JoiningNodeID uint32 `json:"Newcomer,omitzero"` // StepAccept: its node-id
 
-	Sums *ChecksumRequest `json:"Sums,omitempty"` // StepPrepare: nil for a disk without checksums
+	Checksums *ChecksumRequest `json:"Sums,omitempty"` // StepPrepare: nil for a disk without checksums
 
 	Disk     *DiskFacts `json:"Disk"`     // StepPrepare: what the plan has shown
 	MetaDisk *DiskFacts `json:"MetaDisk"` // StepPrepare: what the plan has shown
@@ -72,18 +72,18 @@ type ChangeReply struct {
 // Inspection is what a node has of a resource.
 type Inspection struct {
 	Survey
-	Text        []byte            `json:"Text"`       // of survey.File
-	Definition  *Definition       `json:"Definition"` // It is nil if the configuration lacks the resource.
-	State       *control.Resource `json:"State"`      // It is nil if the resource is not up.
-	Kept        Leftovers         `json:"Kept"`
-	Keys        *Keyring          `json:"Keys,omitempty"` // It is nil if the node lacks the resource.
-	HasService  bool              `json:"HasService"`
-	ServiceMode servicefile.Mode  `json:"ServiceMode"`      // It is empty without a service that can be read.
-	HasBackup   bool              `json:"HasBackup"`        // It repeats a backup of the resource.
-	HasHome     bool              `json:"HasHome,omitzero"` // It knows a place for the snapshots of the resource.
-	Sector      uint32            `json:"Sector"`           // The largest sector of the disks that are attached.
-	Room        uint64            `json:"Room"`             // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
-	Unmaps      bool              `json:"Unmaps,omitzero"`  // That disk is known to zero new room without writing each block.
+	Text                   []byte            `json:"Text"`       // of survey.File
+	Definition             *Definition       `json:"Definition"` // It is nil if the configuration lacks the resource.
+	State                  *control.Resource `json:"State"`      // It is nil if the resource is not up.
+	Leftovers              Leftovers         `json:"Kept"`
+	Keys                   *Keyring          `json:"Keys,omitempty"` // It is nil if the node lacks the resource.
+	HasService             bool              `json:"HasService"`
+	ServiceMode            servicefile.Mode  `json:"ServiceMode"`      // It is empty without a service that can be read.
+	HasBackup              bool              `json:"HasBackup"`        // It repeats a backup of the resource.
+	HasSnapshotDestination bool              `json:"HasHome,omitzero"` // It knows a place for the snapshots of the resource.
+	Sector                 uint32            `json:"Sector"`           // The largest sector of the disks that are attached.
+	Capacity               uint64            `json:"Room"`             // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
+	Unmaps                 bool              `json:"Unmaps,omitzero"`  // That disk is known to zero new room without writing each block.
 
 	// Named has the disks of the request, under the names of the configuration where these are the same devices.
 	Named Volume `json:"Named"`
@@ -92,8 +92,8 @@ type Inspection struct {
 // Keyring has the public keys that a node has stored.
 type Keyring struct {
 	Own []byte `json:"Own"` // It is nil if the node has none yet.
-	// Demanded has what the node demands of its peers, by node-id. A key is empty if it is lost, and no machine passes then.
-	Demanded map[int][]byte `json:"Demanded"`
+	// Expected has what the node demands of its peers, by node-id. A key is empty if it is lost, and no machine passes then.
+	Expected map[int][]byte `json:"Demanded"`
 }
 
 // Leftovers are the paths of those data.

@@ -16,14 +16,14 @@ type Definition struct {
 	Witness    *confedit.Witness `json:"Witness"`
 	DerivedIDs bool              `json:"DerivedIDs"`
 
-	Quorum         forecast.Rule `json:"Quorum"`
-	Redundancy     forecast.Rule `json:"Redundancy"`
-	SetsQuorum     bool          `json:"SetsQuorum"`            // The option quorum is written, perhaps as "off".
-	EndsRecord     string        `json:"EndsRecord"`            // It names an option that allows no record, if there is one.
-	TwoPrimaries   bool          `json:"TwoPrimaries,omitzero"` // A connection allows two Primaries.
-	SetsEncryption bool          `json:"SetsEncryption"`        // A connection has the option tls or require-encryption written.
-	Demands        bool          `json:"Demands"`               // A connection has 'require-encryption yes'.
-	Options        string        `json:"Options"`               // All options outside of the hosts, as a dump.
+	Quorum             forecast.Rule `json:"Quorum"`
+	Redundancy         forecast.Rule `json:"Redundancy"`
+	SetsQuorum         bool          `json:"SetsQuorum"`            // The option quorum is written, perhaps as "off".
+	RecordBlocker      string        `json:"EndsRecord"`            // It names an option that allows no record, if there is one.
+	TwoPrimaries       bool          `json:"TwoPrimaries,omitzero"` // A connection allows two Primaries.
+	SetsEncryption     bool          `json:"SetsEncryption"`        // A connection has the option tls or require-encryption written.
+	RequiresEncryption bool          `json:"Demands"`               // A connection has 'require-encryption yes'.
+	Options            string        `json:"Options"`               // All options outside of the hosts, as a dump.
 }
 
 // Host is a node of a definition.
@@ -112,5 +112,5 @@ func (d *Definition) ServiceBlocker() string {
 	case d.TwoPrimaries:
 		return "allow-two-primaries"
 	}
-	return d.EndsRecord
+	return d.RecordBlocker
 }

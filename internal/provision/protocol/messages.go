@@ -29,17 +29,17 @@ type Request struct {
 	MetaDisk string `json:"MetaDisk"`
 	Slots    uint32 `json:"Slots"`
 
-	Toward netip.Addr       `json:"Toward"`          // StepAddress: the address of a peer
-	Port   int              `json:"Port"`            // StepPorts: the first of PortsTried
-	Config string           `json:"Config"`          // StepConfigure: the text of the resource's file
-	Stamp  uint64           `json:"Stamp"`           // StepMeta: the device UUID of the meta data
-	Need   uint64           `json:"Need"`            // StepMeta: the bytes that the meta data have to leave for the volume
-	Sums   *ChecksumRequest `json:"Sums,omitempty"`  // StepMeta: nil for a disk without checksums
-	Zeroes bool             `json:"Zeroes,omitzero"` // StepMeta: the disk is zeroed first. StepPromote: all disks were.
-	Spare  SpareRoom        `json:"Spare,omitzero"`  // StepMeta
+	Toward    netip.Addr       `json:"Toward"`          // StepAddress: the address of a peer
+	Port      int              `json:"Port"`            // StepPorts: the first of PortsTried
+	Config    string           `json:"Config"`          // StepConfigure: the text of the resource's file
+	Stamp     uint64           `json:"Stamp"`           // StepMeta: the device UUID of the meta data
+	Need      uint64           `json:"Need"`            // StepMeta: the bytes that the meta data have to leave for the volume
+	Checksums *ChecksumRequest `json:"Sums,omitempty"`  // StepMeta: nil for a disk without checksums
+	Zeroes    bool             `json:"Zeroes,omitzero"` // StepMeta: the disk is zeroed first. StepPromote: all disks were.
+	Spare     SpareRoom        `json:"Spare,omitzero"`  // StepMeta
 
-	Start  *RestoreRequest `json:"Start,omitempty"`  // for the steps of a new start
-	Change *ChangeRequest  `json:"Change,omitempty"` // for the steps of apply and destroy
+	Restore *RestoreRequest `json:"Start,omitempty"`  // for the steps of a new start
+	Change  *ChangeRequest  `json:"Change,omitempty"` // for the steps of apply and destroy
 }
 
 // PortsTried is how many ports one StepPorts looks at.
@@ -52,8 +52,8 @@ type Reply struct {
 	Socket  string     `json:"Socket"`        // StepPromote: the path of the volume, if it is an NBD socket
 	Left    uint64     `json:"Left,omitzero"` // StepMeta: the bytes that are still to be zeroed
 
-	Start  *RestoreReply `json:"Start,omitempty"`
-	Change *ChangeReply  `json:"Change,omitempty"`
+	Restore *RestoreReply `json:"Start,omitempty"`
+	Change  *ChangeReply  `json:"Change,omitempty"`
 }
 
 // Survey is what a node has before anything is changed.
@@ -95,8 +95,8 @@ type DiskFacts struct {
 	MetaUsed bool   `json:"MetaUsed"` // They have a data generation: the volume has been used.
 }
 
-// MetaCarrier returns the disk that has or gets the meta data.
-func (s *Survey) MetaCarrier() *DiskFacts {
+// MetaDevice returns the disk that has or gets the meta data.
+func (s *Survey) MetaDevice() *DiskFacts {
 	if s.MetaDisk != nil {
 		return s.MetaDisk
 	}

@@ -14,15 +14,15 @@ const (
 )
 
 type RestoreRequest struct {
-	IsTrial bool                 `json:"IsTrial"` // StepService, StepEnlarge: nothing is changed.
+	DryRun  bool                 `json:"IsTrial"` // StepService, StepEnlarge: nothing is changed.
 	Service *servicefile.Service `json:"Service,omitempty"`
 	Needs   map[int]uint64       `json:"Needs,omitempty"` // StepEnlarge: the bytes of each volume
 
 	// StepRestore has at most one of these.
-	Remember   *control.Restore `json:"Remember,omitempty"`
-	Open       []model.Volume   `json:"Open,omitempty"`
-	Write      *WriteRequest    `json:"Write,omitempty"`
-	NotesStart bool             `json:"NotesStart,omitzero"` // The node notes that it has neither a backup nor messages yet.
+	Remember      *control.Restore `json:"Remember,omitempty"`
+	Open          []model.Volume   `json:"Open,omitempty"`
+	Write         *WriteRequest    `json:"Write,omitempty"`
+	MarksSetupDue bool             `json:"NotesStart,omitzero"` // The node notes that it has neither a backup nor messages yet.
 }
 
 type WriteRequest struct {

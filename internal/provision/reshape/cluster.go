@@ -16,7 +16,7 @@ type Cluster struct {
 	HasQuorum          bool          // The nodes that are present have quorum, or need none.
 	HasRecord          bool          // The promise is "urbd".
 	Grows              bool          // All wanted disks have room for a larger volume.
-	HasOneText         bool          // The wish is a file, so a node can change in one stage only.
+	IsFromFile         bool          // The wish is a file, so a node can change in one stage only.
 }
 
 // Witness says whether a resource has a witness, which votes like a node without a disk.
@@ -112,7 +112,7 @@ func (c *Cluster) isRescued() bool {
 // joinsAsClient reports whether a node that is to join a rescue has to do so without its disk (rule 1). Its disk would
 // count as lost until it has connected, while a client counts for nothing. The servers of a witness need their disks.
 func (c *Cluster) joinsAsClient(n *Node) bool {
-	return n.change() == Join && n.WantedDisk != "" && c.isRescued() && len(c.names((*Node).isGood)) == 1 && c.Witness == NoWitness && !c.HasOneText
+	return n.change() == Join && n.WantedDisk != "" && c.isRescued() && len(c.names((*Node).isGood)) == 1 && c.Witness == NoWitness && !c.IsFromFile
 }
 
 // keepsQuorum reports whether a Primary among the nodes that are present keeps its quorum. The node leaver, which may be
@@ -131,7 +131,7 @@ func (c *Cluster) keepsQuorum(leaver *Node) bool {
 		case n.Present:
 			votes = append(votes, forecast.Present)
 		case n == leaver && c.has((*Node).isPrimary): // Only a node that leaves a Primary stores that it is Outdated.
-			votes = append(votes, forecast.Excused)
+			votes = append(votes, forecast.Excluded)
 		default:
 			votes = append(votes, forecast.Lost)
 		}

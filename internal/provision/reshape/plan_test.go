@@ -20,7 +20,7 @@ type machine struct {
 	attached string
 	good     bool
 	hasMeta  map[string]bool // The disks that can be attached.
-	excused  bool            // It has left a Primary in order.
+	excluded bool            // It has left a Primary in order.
 }
 
 // world is the machines of a cluster, and a wish.
@@ -132,8 +132,8 @@ func (w *world) hasQuorum() bool {
 			votes = append(votes, forecast.Present)
 		case m.running != nil:
 			votes = append(votes, forecast.Client)
-		case w.voters[name] && m.excused:
-			votes = append(votes, forecast.Excused)
+		case w.voters[name] && m.excluded:
+			votes = append(votes, forecast.Excluded)
 		case disk != "":
 			votes = append(votes, forecast.Lost)
 		case isMember:
@@ -173,7 +173,7 @@ func (w *world) do(s Step, layout Layout) error {
 			m.file[member.Name] = member.Disk
 		}
 	case Adjust:
-		m.running, m.excused = maps.Clone(m.file), false
+		m.running, m.excluded = maps.Clone(m.file), false
 		if disk := m.file[s.Node]; disk != m.attached && !s.SkipDisk {
 			if disk != "" && !m.hasMeta[disk] {
 				return fmt.Errorf("%s has no meta data", disk)
@@ -182,7 +182,7 @@ func (w *world) do(s Step, layout Layout) error {
 		}
 		w.voters[s.Node] = m.file[s.Node] != ""
 	case Retire:
-		*m = machine{hasMeta: map[string]bool{}, excused: m.excused || m.running != nil && w.primary != ""}
+		*m = machine{hasMeta: map[string]bool{}, excluded: m.excluded || m.running != nil && w.primary != ""}
 	case Await:
 		for _, name := range s.Connected {
 			if m := w.machines[name]; m.running == nil || slices.Contains(s.Good, name) && (m.attached == "" || w.copies() == 0) {

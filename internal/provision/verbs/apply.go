@@ -63,7 +63,7 @@ func (c command) changeSpec() (*provision.Spec, error) {
 	}
 	spec, err := provision.ParseChange(c.Words)
 	if err == nil {
-		spec.KeepsRoom = c.Has("keep-data")
+		spec.KeepsNewSpace = c.Has("keep-data")
 		spec.Witness, err = c.wantedWitness()
 	}
 	switch {
@@ -74,7 +74,7 @@ func (c command) changeSpec() (*provision.Spec, error) {
 	case c.Has("meta-disk") || c.Has("address") || c.Has("port"):
 		return nil, errors.New("without nodes, the file says which addresses and meta disks they have: write them there")
 	}
-	spec.Overwritten, spec.DeclinesSums = c.All("overwrite"), c.Has("no-checksums")
+	spec.Overwritten, spec.NoChecksums = c.All("overwrite"), c.Has("no-checksums")
 	return spec, nil
 }
 

@@ -86,7 +86,7 @@ func (c command) parseInit() (*provision.Spec, error) {
 		}
 		return provision.ParseSpec(c.Words)
 	}
-	place, err := backup.FindPlace(c.First("from"))
+	place, err := backup.FindDestination(c.First("from"))
 	if err == nil {
 		place, err = place.WithKeys(c.KeyFiles())
 	}
@@ -100,14 +100,14 @@ func (c command) parseInit() (*provision.Spec, error) {
 		}
 		line.Set(step)
 	}
-	return provision.ParseSpecFromBackup(c.Words, &provision.Origin{Place: place, State: c.First("state"), DataOnly: c.Has("data-only"), Progress: progress})
+	return provision.ParseSpecFromBackup(c.Words, &provision.BackupSource{Location: place, Backup: c.First("state"), DataOnly: c.Has("data-only"), Progress: progress})
 }
 
 func (c command) readNodeOptions(spec *provision.Spec) (err error) {
 	for _, p := range c.Options {
 		switch p.Name {
 		case "keep-data":
-			if !spec.KeepsRoom { // The option of apply names no host.
+			if !spec.KeepsNewSpace { // The option of apply names no host.
 				err = spec.KeepData(p.Value)
 			}
 		case "overwrite":
@@ -115,7 +115,7 @@ func (c command) readNodeOptions(spec *provision.Spec) (err error) {
 		case "meta-disk":
 			err = spec.SetMetaDisk(p.Value)
 		case "no-checksums":
-			spec.DeclinesSums = true
+			spec.NoChecksums = true
 		case "address":
 			err = spec.SetAddress(p.Value)
 		case "option":

@@ -16,7 +16,7 @@ var (
 )
 
 // wantedWitness returns nil without --witness.
-func (c command) wantedWitness() (w *provision.WantedWitness, err error) {
+func (c command) wantedWitness() (w *provision.WitnessSpec, err error) {
 	tokens := len(c.All("token")) + len(c.All("token-file"))
 	switch named := c.All("witness"); {
 	case len(named) == 0 && (tokens > 0 || c.Has("force")):
@@ -26,13 +26,13 @@ func (c command) wantedWitness() (w *provision.WantedWitness, err error) {
 	case len(named) > 1:
 		return nil, errors.New("a resource has one witness: give --witness once")
 	case named[0] == "none":
-		return &provision.WantedWitness{}, nil
+		return &provision.WitnessSpec{}, nil
 	case tokens != 1:
 		return nil, errors.New("--witness needs one token: add --token TOKEN or --token-file FILE. 'urbd witness token SITE' prints it on the witness")
 	case c.First("token-file") == "-" && c.planMode() == provision.Ask:
 		return nil, errors.New("the standard input cannot give both the token and the answer to the plan: add --yes, or name a file")
 	}
-	w = &provision.WantedWitness{Force: c.Has("force")}
+	w = &provision.WitnessSpec{Force: c.Has("force")}
 	if w.Address, err = link.ParseAddress(c.First("witness")); err != nil {
 		return nil, fmt.Errorf("--witness: %w", err)
 	}

@@ -163,7 +163,7 @@ func request(b *testing.B, volume *native.Client, command uint16, depth int, len
 	times := make([][]time.Duration, depth)
 	for i := range depth {
 		all.Go(func() {
-			for data, began := rotten(1), time.Now(); time.Since(began) < length && !b.Failed(); {
+			for data, began := corrupt(1), time.Now(); time.Since(began) < length && !b.Failed(); {
 				times[i] = append(times[i], timeOf(func() {
 					if err := volume.Do(command, 0, rand.Int64N(4096)*block, data); err != nil {
 						b.Error(err)

@@ -24,7 +24,7 @@ func crash(c *native.Cluster, n *native.Node) {
 
 func promote(t *testing.T, n *native.Node) {
 	t.Helper()
-	lab.Eventually(t, patience, n.Name+" is promoted", func() error { _, err := n.Try("urbdadm", "primary", r0); return err })
+	lab.Eventually(t, timeout, n.Name+" is promoted", func() error { _, err := n.Try("urbdadm", "primary", r0); return err })
 }
 
 // write writes through the volume of node i.
@@ -60,7 +60,7 @@ func awaitSaved(t *testing.T, n *native.Node, offsets ...int64) (command string)
 		want = append(want, fmt.Sprint(at))
 	}
 	slices.Sort(want)
-	lab.Eventually(t, patience, "the health of "+n.Name+" names the saved blocks", func() error {
+	lab.Eventually(t, timeout, "the health of "+n.Name+" names the saved blocks", func() error {
 		report, text, err := n.Health()
 		if err != nil {
 			return err
@@ -90,27 +90,27 @@ func TestResyncAfterCrashSavesTheGoodCopy(t *testing.T) {
 
 	// The node that has crashed is the source. It has gone on writing alone.
 	crash(c, alpha)
-	put(t, alpha.Disk(0), rotten(1), mib)
-	returnAsSource(t, c, 2*mib, rotten(2))
-	diskHas(t, mib, rotten(1), beta)
+	put(t, alpha.Disk(0), corrupt(1), mib)
+	returnAsSource(t, c, 2*mib, corrupt(2))
+	diskHas(t, mib, corrupt(1), beta)
 	command := awaitSaved(t, beta, mib)
 	scrub(t, beta, "r0 --list-saved -v", 0, "has saved 1 block of beta", "at offset 1048576 of volume 0: the copies differ in 4096 of 4096 bytes")
 	scrub(t, alpha, command, 2, "no resync has saved the block")
 	scrub(t, beta, command, 0, "--bring-back 1048576 --keep alpha")
 	diskHas(t, 0, pattern(0, 2*mib), alpha, beta)
 	scrub(t, beta, command+" --keep alpha", 0, "the copy of the resync's source")
-	diskHas(t, mib, rotten(1), alpha, beta)
+	diskHas(t, mib, corrupt(1), alpha, beta)
 	write(t, c, 0, mib, pattern(mib, block))
 	scrub(t, beta, command, 1, "stays as it is")
 
 	// The survivor is the source. One of its blocks is corrupt, and a range reads as zeroes, so that it is not even sent.
 	write(t, c, 0, 5*mib, pattern(5*mib, block))
-	write(t, c, 0, 6*mib, slices.Concat(rotten(3), make([]byte, 256<<10-block)))
+	write(t, c, 0, 6*mib, slices.Concat(corrupt(3), make([]byte, 256<<10-block)))
 	crash(c, alpha)
-	put(t, beta.Disk(0), rotten(4), 5*mib)
+	put(t, beta.Disk(0), corrupt(4), 5*mib)
 	put(t, beta.Disk(0), make([]byte, block), 6*mib)
 	beta.Run("urbdadm", "primary", "--force", r0)
-	write(t, c, 1, 3*mib, slices.Repeat(rotten(5), 256))
+	write(t, c, 1, 3*mib, slices.Repeat(corrupt(5), 256))
 	alpha.Boot()
 	alpha.Run("urbdadm", "up", r0)
 	c.InSync()
@@ -120,7 +120,7 @@ func TestResyncAfterCrashSavesTheGoodCopy(t *testing.T) {
 	promote(t, alpha)
 	scrub(t, alpha, fmt.Sprint("r0 --bring-back ", 6*mib+512), 0)
 	diskHas(t, 5*mib, pattern(5*mib, block), alpha, beta)
-	diskHas(t, 6*mib, rotten(3), alpha, beta)
+	diskHas(t, 6*mib, corrupt(3), alpha, beta)
 }
 
 // In a cluster the new Primary has the corrupt block, and the crashed node saves its own.
@@ -130,9 +130,9 @@ func TestResyncAfterCrashInACluster(t *testing.T) {
 	c.Each(func(n *native.Node) { n.Await("all nodes", (*native.Status).Met) })
 	fill(t, c, 4).Close()
 	crash(c, alpha)
-	put(t, beta.Disk(0), rotten(1), mib)
+	put(t, beta.Disk(0), corrupt(1), mib)
 	promote(t, beta)
-	write(t, c, 1, 2*mib, rotten(2))
+	write(t, c, 1, 2*mib, corrupt(2))
 	alpha.Boot()
 	alpha.Run("urbdadm", "up", r0)
 	c.InSync()
@@ -148,7 +148,7 @@ func TestResyncAfterCrashWithChecksums(t *testing.T) {
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	fill(t, c, 4).Close()
 	crash(c, alpha)
-	put(t, beta.Disk(0), rotten(1), mib, mib+block)
+	put(t, beta.Disk(0), corrupt(1), mib, mib+block)
 	if err := beta.Disk(0).Fault().Spoil(3 * mib); err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestResyncAfterCrashWithChecksums(t *testing.T) {
 	alpha.Run("urbdadm", "up", r0)
 	c.InSync()
 	diskHas(t, 0, pattern(0, 4*mib), alpha)
-	lab.Eventually(t, patience, "beta is repaired", func() error {
+	lab.Eventually(t, timeout, "beta is repaired", func() error {
 		if left, err := beta.Disk(0).Fault().BadSectors(); left > 0 || err != nil {
 			return fmt.Errorf("it has %d bad sectors (%v)", left, err)
 		}
@@ -169,7 +169,7 @@ func TestResyncAfterCrashWithChecksums(t *testing.T) {
 	promote(t, alpha)
 	write(t, c, 0, 0, pattern(0, block))
 	crash(c, alpha)
-	put(t, alpha.Disk(0), rotten(2), 2*mib)
+	put(t, alpha.Disk(0), corrupt(2), 2*mib)
 	returnAsSource(t, c, 0, pattern(0, block))
 	diskHas(t, 0, pattern(0, 4*mib), alpha, beta)
 }

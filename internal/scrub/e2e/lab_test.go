@@ -21,7 +21,7 @@ const (
 	block    = 4096
 	mib      = 1 << 20
 	majority = "options { quorum majority; on-no-quorum io-error; }"
-	patience = time.Minute
+	timeout  = time.Minute
 )
 
 var threeNodes = []string{"alpha", "beta", "gamma"}
@@ -62,7 +62,7 @@ func fill(t testing.TB, c *native.Cluster, mibs int64) *native.Client {
 	return volume
 }
 
-func rotten(fill byte) []byte { return bytes.Repeat([]byte{0, fill}, block/2) }
+func corrupt(fill byte) []byte { return bytes.Repeat([]byte{0, fill}, block/2) }
 
 // put writes to a lower disk behind the daemon's back.
 func put(t testing.TB, d *lab.Disk, data []byte, offsets ...int64) {
@@ -108,7 +108,7 @@ func compareDisk(n *native.Node, at int64, want []byte) error {
 // scrub runs "urbdadm scrub" with some arguments, and checks its exit code and that it says some texts.
 func scrub(t testing.TB, n *native.Node, args string, code int, texts ...string) {
 	t.Helper()
-	out, err := n.Exec(10*patience, "", append([]string{"urbdadm", "scrub"}, strings.Fields(args)...)...)
+	out, err := n.Exec(10*timeout, "", append([]string{"urbdadm", "scrub"}, strings.Fields(args)...)...)
 	said := out.Stdout + out.Stderr
 	if err != nil || out.Status != code {
 		t.Fatalf("%s: scrub %s ended with %d, and not with %d (%v):\n%s\n%s", n.Name, args, out.Status, code, err, said, n.Daemon().Log())
@@ -126,7 +126,7 @@ func scrub(t testing.TB, n *native.Node, args string, code int, texts ...string)
 // record returns what a node knows of the scrubs.
 func record(n *native.Node) (control.Scrubs, error) {
 	var all map[string]control.Scrubs
-	out, err := n.Exec(patience, "", "urbdadm", "scrub", r0, "--status", "--json")
+	out, err := n.Exec(timeout, "", "urbdadm", "scrub", r0, "--status", "--json")
 	if err == nil {
 		err = json.Unmarshal([]byte(out.Stdout), &all)
 	}
@@ -136,7 +136,7 @@ func record(n *native.Node) (control.Scrubs, error) {
 // awaitLatest waits until the latest scrub that a node knows of meets a condition.
 func awaitLatest(t testing.TB, n *native.Node, what string, meets func(*control.Scrub) bool) (s *control.Scrub) {
 	t.Helper()
-	lab.Eventually(t, patience, n.Name+" knows that "+what, func() error {
+	lab.Eventually(t, timeout, n.Name+" knows that "+what, func() error {
 		all, err := record(n)
 		if s = all.Latest; err == nil && (s == nil || !meets(s)) {
 			return fmt.Errorf("it knows %+v", s)

@@ -17,7 +17,7 @@ func TestStoredBy04(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true, Program: filepath.Join(released, "urbd")})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	fill(t, c, 2).Close()
-	put(t, beta.Disk(0), rotten(1), mib)
+	put(t, beta.Disk(0), corrupt(1), mib)
 	alpha.Run(filepath.Join(released, "urbdadm"), "scrub", r0, "--keep", alpha.Name)
 	diskHas(t, 0, pattern(0, 2*mib), beta)
 	var all map[string]control.Scrubs // This tree's urbdadm does not ask a daemon of 0.4.
@@ -41,7 +41,7 @@ func TestStoredBy04(t *testing.T) {
 	alpha.Run("urbdadm", "primary", r0)
 	scrub(t, alpha, "r0 --list-saved -v", 0, "has saved 1 block", "at offset 1048576 of volume 0, from beta")
 	scrub(t, alpha, "r0 --undo", 0, "undone: 1 block")
-	diskHas(t, mib, rotten(1), alpha, beta)
+	diskHas(t, mib, corrupt(1), alpha, beta)
 }
 
 // A node of the last release and one of this tree tell each other of the scrubs that they run.

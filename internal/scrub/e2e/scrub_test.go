@@ -26,7 +26,7 @@ func TestNoFalseDifferenceUnderLoad(t *testing.T) {
 			for _, n := range c.Nodes {
 				load.Await(t)
 				scrub(t, n, "r0 --repair", 0, "All copies are equal")
-				if s := awaitLatest(t, n, "it has ended", isFinished); s.Differing+s.Repaired+s.Mended > 0 {
+				if s := awaitLatest(t, n, "it has ended", isFinished); s.Differing+s.Repaired+s.Rewritten > 0 {
 					t.Errorf("the scrub has found something: %+v", s)
 				}
 			}
@@ -43,9 +43,9 @@ func TestThreeDisks(t *testing.T) {
 	volume := fill(t, c, 12)
 	scrub(t, beta, "r0 --status", 2, "No scrub is known")
 	const onAlpha, onBeta, onGamma, inHole = 8 * block, 5 * mib, 9 * mib, 20 * mib
-	put(t, alpha.Disk(0), rotten(1), onAlpha, onAlpha+block)
-	put(t, beta.Disk(0), rotten(2), onBeta)
-	put(t, gamma.Disk(0), rotten(3), onGamma, inHole)
+	put(t, alpha.Disk(0), corrupt(1), onAlpha, onAlpha+block)
+	put(t, beta.Disk(0), corrupt(2), onBeta)
+	put(t, gamma.Disk(0), corrupt(3), onGamma, inHole)
 	for i, n := range c.Nodes {
 		if err := n.Disk(0).Fault().Spoil(int64(i+1)*mib + 512); err != nil {
 			t.Fatal(err)
@@ -54,7 +54,7 @@ func TestThreeDisks(t *testing.T) {
 
 	scrub(t, beta, "r0", 1, "Differences remain in 5 blocks", "mended: 3 blocks", "8 KiB at offset 32768 of volume 0: the majority outvotes alpha",
 		"offset 5242880 of volume 0: the majority outvotes beta", "offset 20971520 of volume 0: the majority outvotes gamma", "'urbdadm scrub r0 --repair'")
-	diskHas(t, onAlpha, rotten(1), alpha)
+	diskHas(t, onAlpha, corrupt(1), alpha)
 	scrub(t, gamma, "r0 --repair", 0, "All copies are equal", "repaired: 5 blocks", "saved on alpha")
 	diskHas(t, 0, pattern(0, 12*mib), c.Nodes...)
 	diskHas(t, inHole, make([]byte, block), c.Nodes...)
@@ -64,7 +64,7 @@ func TestThreeDisks(t *testing.T) {
 	}
 
 	// An undo needs the files, and leaves a block alone that has been written since.
-	if err := volume.Do(native.Write, native.FUA, onGamma, rotten(9)); err != nil {
+	if err := volume.Do(native.Write, native.FUA, onGamma, corrupt(9)); err != nil {
 		t.Fatal(err)
 	}
 	volume.Close()
@@ -78,9 +78,9 @@ func TestThreeDisks(t *testing.T) {
 		return s.Peers["alpha"].Role == "Primary" && s.Peers["beta"].Role != "Primary"
 	})
 	scrub(t, gamma, "r0 --undo", 1, "undone: 4 blocks", "left: 1 block")
-	diskHas(t, onAlpha, rotten(1), c.Nodes...)
-	diskHas(t, onBeta, rotten(2), c.Nodes...)
-	diskHas(t, onGamma, rotten(9), c.Nodes...)
+	diskHas(t, onAlpha, corrupt(1), c.Nodes...)
+	diskHas(t, onBeta, corrupt(2), c.Nodes...)
+	diskHas(t, onGamma, corrupt(9), c.Nodes...)
 
 	// A block that no disk can read stays until it is given up.
 	for _, n := range c.Nodes {
@@ -108,8 +108,8 @@ func TestTwoDisksAndATieBreaker(t *testing.T) {
 	alpha, beta, tieBreaker := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.Each(func(n *native.Node) { n.Await("all nodes", (*native.Status).Met) })
 	fill(t, c, 10).Close()
-	put(t, alpha.Disk(0), rotten(1), 3*block)
-	put(t, alpha.Disk(1), rotten(1), 6*mib)
+	put(t, alpha.Disk(0), corrupt(1), 3*block)
+	put(t, alpha.Disk(1), corrupt(1), 6*mib)
 	scrub(t, tieBreaker, "r0 --repair", 1, "offset 6291456 of volume 1: the copies differ, and none has a majority", "--keep NODE")
 	scrub(t, tieBreaker, "r0 --keep gamma", 2, "gamma has no disk")
 	scrub(t, tieBreaker, "r0 --keep nobody", 2, "is no node")
@@ -117,7 +117,7 @@ func TestTwoDisksAndATieBreaker(t *testing.T) {
 	alpha.Run("urbdadm", "secondary", r0)
 	beta.Await("no Primary", func(s *native.Status) bool { return s.Peers["alpha"].Role == "Secondary" })
 	scrub(t, beta, "r0 --keep beta", 1, "only reports", "urbdadm primary r0")
-	diskHas(t, 3*block, rotten(1), alpha)
+	diskHas(t, 3*block, corrupt(1), alpha)
 
 	alpha.Run("urbdadm", "primary", r0)
 	scrub(t, tieBreaker, "r0 --keep beta", 0, "repaired: 2 blocks")
@@ -161,7 +161,7 @@ func TestGoesOnWhereItWasInterrupted(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 64, More: majority, Disk: "c-max-rate 4M;", NoTimeouts: true})
 	alpha, beta, gamma := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	fill(t, c, 60).Close()
-	put(t, gamma.Disk(0), rotten(1), block, 59*mib)
+	put(t, gamma.Disk(0), corrupt(1), block, 59*mib)
 	began := time.Now()
 	command := beta.Start("scrub", "urbdadm", "scrub", r0, "--repair")
 	s := awaitLatest(t, beta, "the first block differs", func(s *control.Scrub) bool { return s.Differing == 1 })
@@ -171,18 +171,18 @@ func TestGoesOnWhereItWasInterrupted(t *testing.T) {
 	scrub(t, gamma, "all --if-due", 0, "A scrub is under way on alpha")
 	scrub(t, gamma, "r0 --keep beta", 2, "another scrub is under way")
 	command.Signal(syscall.SIGINT)
-	if code := command.Wait(patience); code != 2 {
+	if code := command.Wait(timeout); code != 2 {
 		t.Fatalf("Ctrl-C has ended the command with %d:\n%s", code, command.Log())
 	}
 	awaitLatest(t, alpha, "it has stopped", func(s *control.Scrub) bool { return s.State == control.ScrubStopped })
 
 	// A scrub that began anew would find this block, and one that has lost its counts would forget the first.
-	put(t, gamma.Disk(0), rotten(1), 2*block)
+	put(t, gamma.Disk(0), corrupt(1), 2*block)
 	goesOn := func(n *native.Node, runner uint8) {
 		t.Helper()
 		before := s
 		s = awaitLatest(t, n, "it goes on", func(s *control.Scrub) bool {
-			return s.State == control.ScrubRunning && s.Turn > before.Turn && s.Node == runner
+			return s.State == control.ScrubRunning && s.Takeovers > before.Takeovers && s.Node == runner
 		})
 		if s.ID != before.ID || s.Done < before.Done || s.Differing != 1 {
 			t.Fatalf("%+v has become %+v", before, s)
@@ -196,7 +196,7 @@ func TestGoesOnWhereItWasInterrupted(t *testing.T) {
 
 	alpha.Kill()
 	beta.Await("the loss of alpha", func(s *native.Status) bool { return s.Peers["alpha"].State != "Connected" })
-	lab.Eventually(t, patience, "beta is promoted", func() error { _, err := beta.Try("urbdadm", "primary", r0); return err })
+	lab.Eventually(t, timeout, "beta is promoted", func() error { _, err := beta.Try("urbdadm", "primary", r0); return err })
 	scrub(t, gamma, "r0 --status", 2, "It waits at", "alpha is not connected")
 	alpha.Shell("rm -r /run/urbd/res") // As a reboot does.
 	alpha.Boot()
@@ -215,10 +215,10 @@ func TestPrimaryWithoutADiskAndTwoPrimaries(t *testing.T) {
 	alpha, beta, client := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.Each(func(n *native.Node) { n.Await("all nodes", (*native.Status).Met) })
 	fill(t, c, 4).Close()
-	put(t, beta.Disk(0), rotten(1), 3*mib)
+	put(t, beta.Disk(0), corrupt(1), 3*mib)
 	client.Run("urbdadm", "primary", r0)
 	scrub(t, client, "r0 --keep alpha", 1, "only reports", "urbdadm secondary r0")
-	diskHas(t, 3*mib, rotten(1), beta)
+	diskHas(t, 3*mib, corrupt(1), beta)
 	alpha.Run("urbdadm", "secondary", r0)
 	client.Await("the demotion", func(s *native.Status) bool { return s.Peers["alpha"].Role == "Secondary" })
 	scrub(t, alpha, "r0 --keep alpha", 0, "repaired: 1 block", "saved on gamma")
@@ -248,11 +248,11 @@ func TestReadOnlyVarLib(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	volume := fill(t, c, 1)
-	put(t, beta.Disk(0), rotten(1), 0)
+	put(t, beta.Disk(0), corrupt(1), 0)
 	alpha.Shell("mount --bind /var/lib/urbd /var/lib/urbd; mount -o remount,bind,ro /var/lib/urbd")
 	scrub(t, alpha, "r0 --keep alpha", 2, "read-only file system")
-	diskHas(t, 0, rotten(1), beta)
-	if err := volume.Do(native.Write, native.FUA, block, rotten(2)); err != nil {
+	diskHas(t, 0, corrupt(1), beta)
+	if err := volume.Do(native.Write, native.FUA, block, corrupt(2)); err != nil {
 		t.Fatal(err)
 	}
 	alpha.Shell("mount -o remount,bind,rw /var/lib/urbd")
@@ -278,7 +278,7 @@ func typeAtShell(t *testing.T, n *native.Node, command, question, reply string) 
 		t.Fatal(err)
 	}
 	program.Close() // The terminal then ends with the shell.
-	limit := time.AfterFunc(lab.Scale(5*patience), func() { _ = shell.Process.Signal(syscall.SIGHUP) })
+	limit := time.AfterFunc(lab.Scale(5*timeout), func() { _ = shell.Process.Signal(syscall.SIGHUP) })
 	defer limit.Stop()
 	shown := terminaltest.Read(person, question, func() { fmt.Fprintln(person, reply) })
 	fmt.Fprintln(person, command+"; exit 0")

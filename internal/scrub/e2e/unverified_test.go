@@ -82,14 +82,14 @@ func serves(t *testing.T, c *native.Cluster, i int, at int64, want []byte) {
 func awaitOnAllDisks(t *testing.T, c *native.Cluster, at int64, want []byte) {
 	t.Helper()
 	for _, n := range c.WithDisk() {
-		lab.Eventually(t, patience, "the disk of "+n.Name+" has the right data", func() error { return compareDisk(n, at, want) })
+		lab.Eventually(t, timeout, "the disk of "+n.Name+" has the right data", func() error { return compareDisk(n, at, want) })
 	}
 }
 
 // awaitFinding waits until the health of a node has a finding of some kind that says a text.
 func awaitFinding(t *testing.T, n *native.Node, kind health.Kind, says string) (found health.Finding) {
 	t.Helper()
-	lab.Eventually(t, patience, n.Name+" finds "+string(kind), func() error {
+	lab.Eventually(t, timeout, n.Name+" finds "+string(kind), func() error {
 		report, text, err := n.Health()
 		for _, r := range report.Resources {
 			for _, found = range r.Findings {
@@ -106,7 +106,7 @@ func awaitFinding(t *testing.T, n *native.Node, kind health.Kind, says string) (
 func awaitHealthy(t *testing.T, c *native.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {
-		lab.Eventually(t, patience, n.Name+" is healthy", func() error {
+		lab.Eventually(t, timeout, n.Name+" is healthy", func() error {
 			if isHealthy, text, err := n.IsHealthy(); !isHealthy {
 				return fmt.Errorf("%s (%v)", text, err)
 			}
@@ -125,11 +125,11 @@ func advisedScrub(t *testing.T, f health.Finding) string {
 	return match[1]
 }
 
-func TestACrashOfThePrimarysDaemonSpreadsNoRot(t *testing.T) {
+func TestACrashOfThePrimarysDaemonSpreadsNoCorruption(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 20, Checksums: true})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	fill(t, c, 2).Close()
-	put(t, alpha.Disk(0), rotten(1), mib)
+	put(t, alpha.Disk(0), corrupt(1), mib)
 	alpha.Kill()
 	alpha.Boot()
 	alpha.AwaitTakeOver()
@@ -140,11 +140,11 @@ func TestACrashOfThePrimarysDaemonSpreadsNoRot(t *testing.T) {
 }
 
 // Each disk has a corrupt block inside the extent of the activity log, and one outside.
-func TestAPowerCutOfAllNodesSpreadsNoRot(t *testing.T) {
+func TestAPowerCutOfAllNodesSpreadsNoCorruption(t *testing.T) {
 	c, alpha, beta := storedPair(t, native.Options{})
 	cutPower(c, func() {
-		put(t, alpha.Disk(0), rotten(1), mib, 6*mib)
-		put(t, beta.Disk(0), rotten(2), 2*mib, 7*mib)
+		put(t, alpha.Disk(0), corrupt(1), mib, 6*mib)
+		put(t, beta.Disk(0), corrupt(2), 2*mib, 7*mib)
 	})
 	up(t, c)
 	serves(t, c, 0, mib, pattern(mib, block))
@@ -156,30 +156,30 @@ func TestAPowerCutOfAllNodesSpreadsNoRot(t *testing.T) {
 // The writes that were under way have reached only the disk of the Primary. That disk has done nothing wrong.
 func TestAPowerCutOfAllNodesBlamesNoDisk(t *testing.T) {
 	c, alpha, _ := storedPair(t, native.Options{})
-	cutPower(c, func() { put(t, alpha.Disk(0), rotten(1), mib, mib+block, 2*mib) })
+	cutPower(c, func() { put(t, alpha.Disk(0), corrupt(1), mib, mib+block, 2*mib) })
 	up(t, c)
 	awaitOnAllDisks(t, c, 0, pattern(0, filled))
 	c.Each(func(n *native.Node) { awaitChecksums(t, n, "all are backfilled", covers(filled)) })
 	alpha.Run("urbdadm", "scrub", r0)
 	c.Each(func(n *native.Node) {
-		awaitChecksums(t, n, "no block counts as corrupt", func(c *health.Checksums) bool { return c.Mended == 0 })
+		awaitChecksums(t, n, "no block counts as corrupt", func(c *health.Checksums) bool { return c.Repaired == 0 })
 	})
 }
 
-func TestRotOutsideTheLogIsNotServedAfterACrash(t *testing.T) {
+func TestCorruptionOutsideTheLogIsNotServedAfterACrash(t *testing.T) {
 	c, alpha, _ := storedPair(t, native.Options{})
 	crash(c, alpha)
-	put(t, alpha.Disk(0), rotten(1), 6*mib)
+	put(t, alpha.Disk(0), corrupt(1), 6*mib)
 	alpha.Boot()
 	up(t, c)
 	serves(t, c, 0, 6*mib, pattern(6*mib, block))
 	awaitOnAllDisks(t, c, 0, pattern(0, filled))
-	awaitChecksums(t, alpha, "the block counts as repaired", func(c *health.Checksums) bool { return c.Mended == 1 && covers(filled)(c) })
+	awaitChecksums(t, alpha, "the block counts as repaired", func(c *health.Checksums) bool { return c.Repaired == 1 && covers(filled)(c) })
 }
 
 // The copy of beta matches its checksum, and alpha has lost its own. But alpha has answered a write that beta has never got.
 func TestAnOlderCopyLosesAlthoughItFits(t *testing.T) {
-	newer := rotten(9)
+	newer := corrupt(9)
 	expectNewer := func(t *testing.T, c *native.Cluster) {
 		t.Helper()
 		serves(t, c, 0, mib, newer)
@@ -209,7 +209,7 @@ func TestAnOlderCopyLosesAlthoughItFits(t *testing.T) {
 }
 
 // One batch of answers ends several reads of the source. Each has to keep its own digest, or a range that differs passes for equal.
-func TestAResyncByChecksumsSkipsNoBlockInDoubt(t *testing.T) {
+func TestAResyncByChecksumsSkipsNoUnverifiedBlock(t *testing.T) {
 	const size, request = 16 * mib, 128 << 10
 	c := native.New(t, native.Options{DiskMB: 20, Checksums: true, Net: "csums-alg sha256;"})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
@@ -221,7 +221,7 @@ func TestAResyncByChecksumsSkipsNoBlockInDoubt(t *testing.T) {
 	for at := int64(0); at < size; at += 3 * request {
 		unanswered = append(unanswered, at)
 	}
-	cutPower(c, func() { put(t, alpha.Disk(0), rotten(1), unanswered...) })
+	cutPower(c, func() { put(t, alpha.Disk(0), corrupt(1), unanswered...) })
 	up(t, c)
 	lab.SameData(t, alpha.Disk(0), beta.Disk(0), size)
 }
@@ -230,16 +230,16 @@ func TestOneBadSectorStallsNoResync(t *testing.T) {
 	t.Run("power cut", func(t *testing.T) {
 		c, alpha, _ := storedPair(t, native.Options{Faults: true})
 		volume := open(t, c, 0)
-		must(t, volume.Do(native.Write, native.FUA, 2*mib, rotten(9))) // No disk stores its checksum.
+		must(t, volume.Do(native.Write, native.FUA, 2*mib, corrupt(9))) // No disk stores its checksum.
 		volume.Close()
 		cutPower(c, func() { must(t, alpha.Disk(0).Fault().Spoil(mib, 2*mib)) })
 		up(t, c)
 		serves(t, c, 0, mib, pattern(mib, block))
-		serves(t, c, 0, 2*mib, rotten(9))
+		serves(t, c, 0, 2*mib, corrupt(9))
 	})
 	t.Run("never written", func(t *testing.T) { // The survivor has the bad sector.
 		c, alpha, beta := storedPair(t, native.Options{Faults: true})
-		write(t, c, 0, filled, rotten(9))
+		write(t, c, 0, filled, corrupt(9))
 		crash(c, alpha)
 		must(t, beta.Disk(0).Fault().Spoil(filled+mib))
 		beta.Run("urbdadm", "primary", "--force", r0)
@@ -254,7 +254,7 @@ func TestOneBadSectorStallsNoResync(t *testing.T) {
 func TestTheTargetsCopyIsAdvisedBeforeZeroes(t *testing.T) {
 	c, alpha, beta := storedPair(t, native.Options{Faults: true})
 	beta.Run("urbdadm", "disconnect", r0)
-	write(t, c, 0, mib, rotten(9))
+	write(t, c, 0, mib, corrupt(9))
 	must(t, alpha.Disk(0).Fault().Spoil(mib+512))
 	beta.Run("urbdadm", "connect", r0)
 	f := awaitFinding(t, alpha, health.BadSector, "cannot end without that block")
@@ -263,16 +263,16 @@ func TestTheTargetsCopyIsAdvisedBeforeZeroes(t *testing.T) {
 	}
 	scrub(t, alpha, advisedScrub(t, f), 0, "mended: 1 block")
 	c.InSync()
-	want := rotten(9)
+	want := corrupt(9)
 	copy(want[512:1024], pattern(mib, block)) // The sectors that the source can read stay.
 	serves(t, c, 0, mib, want)
 	diskHas(t, mib, want, alpha, beta)
 }
 
-func TestAWriteOfAPartOfABlockHidesNoRot(t *testing.T) {
+func TestAWriteOfAPartOfABlockHidesNoCorruption(t *testing.T) {
 	t.Run("in sync", func(t *testing.T) { // The write changes nothing, so beta keeps its checksum whichever its disk does first.
 		c, alpha, _ := storedPair(t, native.Options{})
-		put(t, alpha.Disk(0), rotten(1)[:512], mib+1024)
+		put(t, alpha.Disk(0), corrupt(1)[:512], mib+1024)
 		write(t, c, 0, mib, pattern(mib, 512))
 		serves(t, c, 0, mib, pattern(mib, block))
 		awaitOnAllDisks(t, c, mib, pattern(mib, block))
@@ -280,8 +280,8 @@ func TestAWriteOfAPartOfABlockHidesNoRot(t *testing.T) {
 	t.Run("alone", func(t *testing.T) {
 		c, alpha, beta := storedPair(t, native.Options{})
 		beta.Run("urbdadm", "disconnect", r0)
-		put(t, alpha.Disk(0), rotten(1)[:512], mib+1024)
-		write(t, c, 0, mib, rotten(9)[:512])
+		put(t, alpha.Disk(0), corrupt(1)[:512], mib+1024)
+		write(t, c, 0, mib, corrupt(9)[:512])
 		beta.Run("urbdadm", "connect", r0)
 		f := awaitFinding(t, alpha, health.BadSector, "cannot end without that block")
 		diskHas(t, mib, pattern(mib, block), beta)
@@ -298,8 +298,8 @@ func TestADisputeIsAStoredFinding(t *testing.T) {
 	for _, at := range offsets {
 		c.Each(func(n *native.Node) { put(t, n.Disk(0), pattern(at, block), at) })
 	}
-	put(t, alpha.Disk(0), rotten(1)[:512], 10*mib+512)
-	put(t, beta.Disk(0), rotten(2)[:512], 11*mib+512, 13*mib+512)
+	put(t, alpha.Disk(0), corrupt(1)[:512], 10*mib+512)
+	put(t, beta.Disk(0), corrupt(2)[:512], 11*mib+512, 13*mib+512)
 	for _, at := range offsets {
 		write(t, c, 0, at, pattern(at, 512))
 	}
@@ -326,12 +326,12 @@ func TestADisputeIsAStoredFinding(t *testing.T) {
 		diskHas(t, at, pattern(at, block), alpha, beta)
 	}
 	scrub(t, alpha, "r0 --undo", 0, "undone: 1 block")
-	diskHas(t, 11*mib+512, rotten(2)[:512], alpha, beta)
+	diskHas(t, 11*mib+512, corrupt(2)[:512], alpha, beta)
 }
 
-func TestRotIsMendedAfterAllDisksHaveForgotten(t *testing.T) {
+func TestCorruptionIsRepairedAfterAllDisksHaveForgotten(t *testing.T) {
 	c, alpha, _ := storedPair(t, native.Options{})
-	put(t, alpha.Disk(0), rotten(1), 6*mib)
+	put(t, alpha.Disk(0), corrupt(1), 6*mib)
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "checksums", r0, "--forget") })
 	awaitOnAllDisks(t, c, 0, pattern(0, filled))
 }
@@ -340,12 +340,12 @@ func TestZeroedAndPartlyWrittenBlocksAreChecked(t *testing.T) {
 	c, alpha, _ := storedPair(t, native.Options{})
 	volume := open(t, c, 0)
 	must(t, volume.Do(native.Zeroes, 0, mib, make([]byte, block)))
-	put(t, alpha.Disk(0), rotten(1), mib)
+	put(t, alpha.Disk(0), corrupt(1), mib)
 	serves(t, c, 0, mib, make([]byte, block))
 
 	must(t, volume.Do(native.Write, 0, 2*mib, pattern(2*mib, 512)))
 	awaitChecksums(t, alpha, "the block is backfilled", func(c *health.Checksums) bool { return c.Share == 1 })
-	put(t, alpha.Disk(0), rotten(1), 2*mib)
+	put(t, alpha.Disk(0), corrupt(1), 2*mib)
 	serves(t, c, 0, 2*mib, pattern(2*mib, block))
 }
 
@@ -393,7 +393,7 @@ func TestEveryWrittenBlockGetsAChecksum(t *testing.T) {
 	all := uint64(len(written)) * block
 	c.Each(func(n *native.Node) {
 		awaitChecksums(t, n, "each written block has a checksum", func(c *health.Checksums) bool {
-			if c.KnownBytes+c.UnlearntBytes != all {
+			if c.KnownBytes+c.PendingBytes != all {
 				t.Errorf("%d bytes are written, and %s counts %+v", all, n.Name, c)
 			}
 			return covers(all)(c)
@@ -402,21 +402,21 @@ func TestEveryWrittenBlockGetsAChecksum(t *testing.T) {
 	awaitHealthy(t, c)
 }
 
-// sumsArea returns where the disk of a node has its checksums.
-func sumsArea(t *testing.T, n *native.Node) checksum.Area {
+// checksumsArea returns where the disk of a node has its checksums.
+func checksumsArea(t *testing.T, n *native.Node) checksum.Area {
 	t.Helper()
 	f, err := n.Disk(0).Store()
 	must(t, err)
 	defer f.Close()
 	size, err := f.Seek(0, io.SeekEnd)
 	must(t, err)
-	meta, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(size)})
+	meta, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: uint64(size)})
 	must(t, err)
-	area, _ := mdfile.SumsArea(md.V09, meta.Layout, mdfile.Needs{})
+	area, _ := mdfile.ChecksumsArea(md.V09, meta.Layout, mdfile.Needs{})
 	return area
 }
 
-func TestDamagedChecksumsAreLearntAgain(t *testing.T) {
+func TestDamagedChecksumsAreBackfilledAgain(t *testing.T) {
 	for name, placeIn := range map[string]func(checksum.Area) uint64{
 		"a page":    func(a checksum.Area) uint64 { return a.Start + block },
 		"an index":  func(a checksum.Area) uint64 { return a.Start },
@@ -425,9 +425,9 @@ func TestDamagedChecksumsAreLearntAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c, alpha, _ := storedPair(t, native.Options{})
 			down(c)
-			put(t, alpha.Disk(0), rotten(1), int64(placeIn(sumsArea(t, alpha))))
+			put(t, alpha.Disk(0), corrupt(1), int64(placeIn(checksumsArea(t, alpha))))
 			up(t, c)
-			put(t, alpha.Disk(0), rotten(2), 3*mib)
+			put(t, alpha.Disk(0), corrupt(2), 3*mib)
 			serves(t, c, 0, 3*mib, pattern(3*mib, block))
 			awaitFinding(t, alpha, health.DiskErrors, "Damaged blocks of the checksums themselves: 1.")
 			awaitChecksums(t, alpha, "all are backfilled", func(c *health.Checksums) bool { return c.Damaged == 1 && covers(filled)(c) })
@@ -436,11 +436,11 @@ func TestDamagedChecksumsAreLearntAgain(t *testing.T) {
 	}
 }
 
-func TestOneRottenBlockIsNoDirectWrite(t *testing.T) {
+func TestOneCorruptBlockIsNoDirectWrite(t *testing.T) {
 	c, alpha, _ := storedPair(t, native.Options{})
 	down(c)
 	for _, offsets := range [][]int64{{0}, {mib, mib + block}, {mib, 2 * mib}} { // A mount may have written these.
-		put(t, alpha.Disk(0), rotten(1), offsets...)
+		put(t, alpha.Disk(0), corrupt(1), offsets...)
 		if said, err := alpha.Try("urbdadm", "up", r0); err == nil || !strings.Contains(said+err.Error(), "has been written to") {
 			t.Fatalf("after writes at %v, up says %q (%v)", offsets, said, err)
 		}
@@ -449,7 +449,7 @@ func TestOneRottenBlockIsNoDirectWrite(t *testing.T) {
 			put(t, alpha.Disk(0), pattern(at, block), at)
 		}
 	}
-	put(t, alpha.Disk(0), rotten(1), mib)
+	put(t, alpha.Disk(0), corrupt(1), mib)
 	up(t, c)
 	serves(t, c, 0, mib, pattern(mib, block))
 	awaitFinding(t, alpha, health.DiskErrors, "Corrupt blocks that were repaired: 1.")
@@ -461,11 +461,11 @@ func TestOneRottenBlockIsNoDirectWrite(t *testing.T) {
 }
 
 // Both disks are refused, because each has corruption where a mount would write. Every block still has a good copy.
-func TestAnAcceptedDiskHasItsRotMended(t *testing.T) {
+func TestAnAcceptedDiskHasItsCorruptionRepaired(t *testing.T) {
 	c, alpha, beta := storedPair(t, native.Options{})
 	down(c)
-	put(t, alpha.Disk(0), rotten(1), 0, 100*block)
-	put(t, beta.Disk(0), rotten(2), 16*block)
+	put(t, alpha.Disk(0), corrupt(1), 0, 100*block)
+	put(t, beta.Disk(0), corrupt(2), 16*block)
 	for _, n := range c.Nodes {
 		if said := n.Fails("urbdadm", "up", r0).Stderr; !strings.Contains(said, "urbdadm accept-disk r0/0") {
 			t.Fatalf("up says on %s: %s", n.Name, said)
@@ -481,7 +481,7 @@ func TestAnAcceptedDiskHasItsRotMended(t *testing.T) {
 }
 
 // Only beta has stored the checksums. So after its crash alpha has no entry for a block that has turned into zeroes.
-func TestZeroesWithoutAnEntryAreInDoubtAfterACrash(t *testing.T) {
+func TestZeroesWithoutAnEntryAreUnverifiedAfterACrash(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 20, Checksums: true})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	fill(t, c, 2).Close()
@@ -494,9 +494,9 @@ func TestZeroesWithoutAnEntryAreInDoubtAfterACrash(t *testing.T) {
 }
 
 // The target of the resync refuses a question about three blocks, because the middle one has been written since the crash.
-func TestAWrittenNeighbourLetsNoRotOut(t *testing.T) {
+func TestAWrittenNeighbourLetsNoCorruptionOut(t *testing.T) {
 	c, alpha, beta := storedPair(t, native.Options{})
-	cutPower(c, func() { put(t, alpha.Disk(0), rotten(1), mib, mib+2*block) })
+	cutPower(c, func() { put(t, alpha.Disk(0), corrupt(1), mib, mib+2*block) })
 	beta.Run("urbdadm", "up", r0)
 	beta.Run("urbdadm", "pause-sync", r0)
 	alpha.Run("urbdadm", "up", r0)

@@ -22,8 +22,8 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -39,13 +39,13 @@ const (
 var summaryFile = stored.Kind{Next: "'urbdadm scrub --list-saved' still finds the saved blocks. Remove the file"}
 
 // Dir returns the folder within that of a resource's scrubs.
-func Dir(scrubs string) string { return kept.Resyncs.In(scrubs) }
+func Dir(scrubs string) string { return statefile.Resyncs.In(scrubs) }
 
 // Summary is what one resync has saved.
 type Summary struct {
-	ID     uint64               `json:"-"`
-	Blocks uint64               `json:"blocks"`
-	First  []control.ScrubPlace `json:"first"`
+	ID     uint64                  `json:"-"`
+	Blocks uint64                  `json:"blocks"`
+	First  []control.ScrubPosition `json:"first"`
 	// Unsaved counts the blocks that were overwritten beyond the limit.
 	Unsaved uint64 `json:"unsaved,omitempty"`
 }
@@ -114,7 +114,7 @@ func makeRoom(dir string) (highest uint64, err error) {
 var ErrNotSaved = errors.New("no resync has saved that block")
 
 // Find returns the last copy of a block that the resync with an ID has saved, or any resync for the ID 0.
-func Find(dir string, id uint64, p control.ScrubPlace) (found scrubbed.Block, ofResync uint64, _ error) {
+func Find(dir string, id uint64, p control.ScrubPosition) (found scrubbed.Block, ofResync uint64, _ error) {
 	files, failed := scrubbed.Files(dir)
 	for _, f := range slices.Backward(files) {
 		if id != 0 && f.Scrub != id {

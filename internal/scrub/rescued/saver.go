@@ -13,9 +13,9 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/health/logbook"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file saves blocks. A disk is Inconsistent while its resync waits, so a file system that is full or hangs holds the
@@ -28,15 +28,15 @@ const (
 	// reserved for writes of the resync that change at most fewBlocks.
 	fewBlocks = 2
 
-	patience   = time.Second // It is far below the time after which a disk counts as hung.
-	retryPause = 5 * time.Second
-	warnEvery  = time.Minute
+	saveTimeout = time.Second // It is far below the time after which a disk counts as hung.
+	retryPause  = 5 * time.Second
+	warnEvery   = time.Minute
 )
 
 // Saver saves the blocks of one resource.
 type Saver struct {
 	ctx  context.Context
-	home *kept.Home
+	home *statefile.Home
 	log  zerolog.Logger
 
 	append func(scrubbed.File, ...scrubbed.Block) error // It is File.Append, except in tests.
@@ -61,7 +61,7 @@ type session struct {
 }
 
 // NewSaver returns a saver that writes until ctx ends.
-func NewSaver(ctx context.Context, home *kept.Home, log zerolog.Logger) *Saver {
+func NewSaver(ctx context.Context, home *statefile.Home, log zerolog.Logger) *Saver {
 	return &Saver{ctx: ctx, home: home, log: log, append: scrubbed.File.Append}
 }
 
@@ -80,7 +80,7 @@ func (s *Saver) Save(blocks []scrubbed.Block) {
 	}
 	select {
 	case <-stable:
-	case <-time.After(patience):
+	case <-time.After(saveTimeout):
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.isStuck = len(s.due) > 0
@@ -122,7 +122,7 @@ func (s *Saver) writeAll() {
 		x.blocks, x.stable = nil, nil
 		s.mu.Unlock()
 
-		s.insist(x, blocks, unsaved)
+		s.writeWithRetry(x, blocks, unsaved)
 		close(stable)
 
 		s.mu.Lock()
@@ -133,12 +133,12 @@ func (s *Saver) writeAll() {
 }
 
 // writeWithRetry tries to store blocks until that works, or the resource is taken down.
-func (s *Saver) insist(x *session, blocks []scrubbed.Block, unsaved uint64) {
+func (s *Saver) writeWithRetry(x *session, blocks []scrubbed.Block, unsaved uint64) {
 	failed := make(chan error, 1)
 	defer close(failed)
 	go s.warnUntilClosed(failed)
 	for isFirst := true; ; isFirst = false {
-		err := s.home.Use(kept.Resyncs, func(dir string) error { return s.write(x, dir, &blocks, unsaved) })
+		err := s.home.Use(statefile.Resyncs, func(dir string) error { return s.write(x, dir, &blocks, unsaved) })
 		switch {
 		case err == nil:
 			return
@@ -163,7 +163,7 @@ func (s *Saver) warnUntilClosed(failed <-chan error) {
 			}
 		case <-time.After(warnEvery):
 		}
-		s.log.Warn().EmbedObject(logbook.Finding.Then("Make room in the file system of " + s.home.Path(kept.Resyncs) + ", or repair it, before the resource or the daemon is stopped.")).
+		s.log.Warn().EmbedObject(logbook.Finding.Then("Make room in the file system of " + s.home.Path(statefile.Resyncs) + ", or repair it, before the resource or the daemon is stopped.")).
 			Err(why).Msg("blocks that the resync after a crash has overwritten are saved only in memory")
 	}
 }
@@ -183,7 +183,7 @@ func (s *Saver) write(x *session, dir string, blocks *[]scrubbed.Block, unsaved 
 			return err
 		}
 		for _, b := range (*blocks)[:min(len(*blocks), mostListed-len(x.summary.First))] {
-			x.summary.First = append(x.summary.First, control.ScrubPlace{Volume: b.Volume, Offset: b.Offset})
+			x.summary.First = append(x.summary.First, control.ScrubPosition{Volume: b.Volume, Offset: b.Offset})
 		}
 		x.summary.Blocks, *blocks = x.summary.Blocks+uint64(len(*blocks)), nil
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // blocks returns n short blocks from a block number on. The saved copy has the byte fill.
@@ -29,18 +29,18 @@ func blocks(first, n int, fill byte) (all []scrubbed.Block) {
 }
 
 func newSaver(t *testing.T, log *bytes.Buffer) (s *Saver, dir string) {
-	home := kept.NewHome(kept.Roots{kept.VarLib: t.TempDir()}, "r0")
-	return NewSaver(t.Context(), home, zerolog.New(zerolog.SyncWriter(log))), home.Path(kept.Resyncs)
+	home := statefile.NewHome(statefile.Roots{statefile.VarLib: t.TempDir()}, "r0")
+	return NewSaver(t.Context(), home, zerolog.New(zerolog.SyncWriter(log))), home.Path(statefile.Resyncs)
 }
 
 func isSaved(t *testing.T, dir string, block int, fill byte) {
 	t.Helper()
-	if b, _, err := Find(dir, 0, control.ScrubPlace{Offset: uint64(block) * 4096}); err != nil || b.Losers[1][0] != fill {
+	if b, _, err := Find(dir, 0, control.ScrubPosition{Offset: uint64(block) * 4096}); err != nil || b.Losers[1][0] != fill {
 		t.Errorf("block %d is saved as %v (%v)", block, b.Losers, err)
 	}
 }
 
-func TestLargeWritesLeaveRoomForRot(t *testing.T) {
+func TestLargeWritesLeaveRoomForCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, dir := newSaver(t, &bytes.Buffer{})
 		s.Save(blocks(0, MostBlocks, 1))
@@ -50,7 +50,7 @@ func TestLargeWritesLeaveRoomForRot(t *testing.T) {
 		if all, _ := Summaries(dir); len(all) != 1 || all[0].Blocks != MostBlocks/2+1 || all[0].Unsaved != MostBlocks/2+3 || len(all[0].First) != mostListed {
 			t.Errorf("the summaries are %+v", all)
 		}
-		if _, _, err := Find(dir, 0, control.ScrubPlace{Offset: MostBlocks * 4096}); !errors.Is(err, ErrNotSaved) {
+		if _, _, err := Find(dir, 0, control.ScrubPosition{Offset: MostBlocks * 4096}); !errors.Is(err, ErrNotSaved) {
 			t.Errorf("a block beyond the limit: %v", err)
 		}
 
@@ -68,13 +68,13 @@ func TestBlocksWaitInMemory(t *testing.T) {
 	for _, hangs := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
-			var isMended atomic.Bool
+			var isRepaired atomic.Bool
 			s, dir := newSaver(t, &log)
 			s.append = func(f scrubbed.File, blocks ...scrubbed.Block) error {
-				for hangs && !isMended.Load() {
+				for hangs && !isRepaired.Load() {
 					time.Sleep(time.Second)
 				}
-				if !isMended.Load() {
+				if !isRepaired.Load() {
 					return syscall.ENOSPC
 				}
 				return f.Append(blocks...)
@@ -85,11 +85,11 @@ func TestBlocksWaitInMemory(t *testing.T) {
 					s.EndResync()
 				}
 			}
-			if took := time.Since(began); took != patience {
+			if took := time.Since(began); took != saveTimeout {
 				t.Errorf("the resync has waited for %v", took)
 			}
 			time.Sleep(3*warnEvery + 10*time.Second)
-			isMended.Store(true)
+			isRepaired.Store(true)
 			time.Sleep(retryPause)
 			synctest.Wait()
 			if n := strings.Count(log.String(), "only in memory"); n < 3 || n > 4 {

@@ -37,7 +37,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -59,7 +59,7 @@ var (
 // Block is a change to one volume.
 type Block struct {
 	Volume uint32
-	mend.Change
+	repair.Change
 }
 
 // File is a file of saved blocks.
@@ -232,7 +232,7 @@ func (f File) readRecords(in *bufio.Reader, each func(Block) error) (damage erro
 			continue
 		}
 		data := record[headBytes:]
-		b := Block{be.Uint32(record[4:]), mend.Change{Offset: be.Uint64(record[8:]), Winner: data[:size], Losers: map[uint8][]byte{}}}
+		b := Block{be.Uint32(record[4:]), repair.Change{Offset: be.Uint64(record[8:]), Winner: data[:size], Losers: map[uint8][]byte{}}}
 		for ; losers != 0; losers &= losers - 1 {
 			data = data[size:]
 			b.Losers[uint8(bits.TrailingZeros32(losers))] = data[:size]

@@ -8,22 +8,22 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/internal/kept"
-	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/repair"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
 
 var blocks = []Block{
-	{1, mend.Change{Offset: 4096, Winner: []byte("good"), Losers: map[uint8][]byte{2: []byte("evil")}}},
-	{0, mend.Change{Offset: 1 << 40, Winner: []byte("ab"), Losers: map[uint8][]byte{31: []byte("cd"), 0: []byte("ef")}}},
-	{0, mend.Change{Winner: []byte("x"), Losers: map[uint8][]byte{1: []byte("y")}}},
+	{1, repair.Change{Offset: 4096, Winner: []byte("good"), Losers: map[uint8][]byte{2: []byte("evil")}}},
+	{0, repair.Change{Offset: 1 << 40, Winner: []byte("ab"), Losers: map[uint8][]byte{31: []byte("cd"), 0: []byte("ef")}}},
+	{0, repair.Change{Winner: []byte("x"), Losers: map[uint8][]byte{1: []byte("y")}}},
 }
 
 // saved returns a file of all blocks, and its bytes.
 func saved(t *testing.T) (File, []byte) {
 	t.Helper()
-	f := NewFile(kept.Scrubs.Path(t.TempDir(), "r0"), 77, 3)
+	f := NewFile(statefile.Scrubs.Path(t.TempDir(), "r0"), 77, 3)
 	for _, b := range blocks {
 		if err := f.Append(b); err != nil {
 			t.Fatal(err)

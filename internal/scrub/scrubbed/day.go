@@ -11,5 +11,5 @@ func IDOfDay(t time.Time) uint64 {
 	return uint64(year*10000 + int(month)*100 + day)
 }
 
-// HasRot reports whether the file has the corrupt copies of a day, and not what a repair has overwritten.
-func (f File) HasRot() bool { return f.Scrub >= 1970_01_01 && f.Scrub <= 9999_12_31 }
+// HasCorruptCopies reports whether the file has the corrupt copies of a day, and not what a repair has overwritten.
+func (f File) HasCorruptCopies() bool { return f.Scrub >= 1970_01_01 && f.Scrub <= 9999_12_31 }

@@ -6,30 +6,30 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/rescued"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file has what the command does with the blocks that the resync after a crash has saved.
 
-func (c *scrubCall) rescuedDir() string { return kept.Resyncs.Path(folders.VarLib, c.res.Name) }
+func (c *scrubCall) rescuedDir() string { return statefile.Resyncs.Path(folders.VarLib, c.res.Name) }
 
 // blockToBringBack finds the last saved copy of the block that --bring-back names. keep is the node behind --keep, or nil.
 func (c *scrubCall) blockToBringBack(keep *uint8) (o control.ScrubOptions, _ error) {
-	place, err := c.placeBehind("bring-back")
+	position, err := c.positionFromOption("bring-back")
 	if err != nil {
 		return o, err
 	}
-	place.Offset -= place.Offset % blockBytes
-	_, id, err := rescued.Find(c.rescuedDir(), 0, *place)
+	position.Offset -= position.Offset % blockBytes
+	_, id, err := rescued.Find(c.rescuedDir(), 0, *position)
 	if errors.Is(err, rescued.ErrNotSaved) {
 		return o, fmt.Errorf("no resync has saved the block %s on this node. Run the command on the node whose 'urbdadm scrub %s --list-saved --verbose' lists it",
-			c.place(*place), c.res.Name)
+			c.describePosition(*position), c.res.Name)
 	}
 	self := uint8(c.res.Opts.NodeID)
-	return control.ScrubOptions{Undo: id, BringBack: &control.ScrubBringBack{ScrubPlace: *place, Node: self, IsReversed: keep != nil && *keep != self}}, err
+	return control.ScrubOptions{Undo: id, BringBack: &control.ScrubBringBack{ScrubPosition: *position, Node: self, IsReversed: keep != nil && *keep != self}}, err
 }
 
 // commandToBringBack returns the command for the node that has saved the block.
@@ -58,10 +58,10 @@ func (c *scrubCall) printBroughtBack(s *control.Scrub) int {
 		which = "the copy of the resync's source"
 	}
 	if s.Repaired == 0 {
-		c.say("The block %s stays as it is. It has been written since the resync, or has %s already.", c.place(b.ScrubPlace), which)
+		c.say("The block %s stays as it is. It has been written since the resync, or has %s already.", c.describePosition(b.ScrubPosition), which)
 		return exitCodeOf(s)
 	}
-	c.say("All disks have %s in the block %s now.", which, c.place(b.ScrubPlace))
+	c.say("All disks have %s in the block %s now.", which, c.describePosition(b.ScrubPosition))
 	b.IsReversed = !b.IsReversed
 	c.detail("next", "If that was the wrong one, run on %s: %s", c.name(b.Node), c.commandToBringBack(b))
 	return exitCodeOf(s)
@@ -74,7 +74,7 @@ func (c *scrubCall) listRescued() (hasAny bool, _ error) {
 		var lines []string
 		failed = errors.Join(failed, f.Read(func(b scrubbed.Block) error {
 			lines = append(lines, fmt.Sprintf("%s: the copies differ in %d of %d bytes",
-				c.place(control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}), differingBytes(b), len(b.Winner)))
+				c.describePosition(control.ScrubPosition{Volume: b.Volume, Offset: b.Offset}), differingBytes(b), len(b.Winner)))
 			return nil
 		}))
 		c.say("The resync after a crash has saved %s of %s at %s in %s.", blocksOf(uint64(len(lines))), c.name(f.Node), prose.Date(f.Begun.Unix()), f.Path)

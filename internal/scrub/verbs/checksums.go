@@ -11,19 +11,19 @@ import (
 
 // This file has the lines of a scrub's report that tell of stored checksums.
 
-func (c *scrubCall) printMended(s *control.Scrub) {
-	rotten := min(s.Checksums.Mended, s.Mended)
-	if s.Mended > rotten {
-		c.detail("mended", "%s that a disk could not read", blocksOf(s.Mended-rotten))
+func (c *scrubCall) printAutoRepaired(s *control.Scrub) {
+	corrupt := min(s.Checksums.Rewritten, s.Rewritten)
+	if s.Rewritten > corrupt {
+		c.detail("mended", "%s that a disk could not read", blocksOf(s.Rewritten-corrupt))
 	}
-	if rotten > 0 {
-		c.detail("mended", "%s that failed a checksum on %s. The Primary has saved the wrong copies.", blocksOf(rotten), c.names(s.Checksums.MendedOn))
+	if corrupt > 0 {
+		c.detail("mended", "%s that failed a checksum on %s. The Primary has saved the wrong copies.", blocksOf(corrupt), c.names(s.Checksums.RewrittenOn))
 	}
 }
 
-func (c *scrubCall) faultOfRot(b control.ScrubBlocks) string {
-	fault := "it fails its checksum on " + c.names(b.Rotten)
-	if others := b.Unreadable &^ b.Rotten; others != 0 {
+func (c *scrubCall) faultOfCorruption(b control.ScrubBlocks) string {
+	fault := "it fails its checksum on " + c.names(b.Corrupt)
+	if others := b.Unreadable &^ b.Corrupt; others != 0 {
 		fault += ", and " + c.names(others) + " cannot read it"
 	}
 	if b.IsLost {
@@ -32,22 +32,22 @@ func (c *scrubCall) faultOfRot(b control.ScrubBlocks) string {
 	return fault
 }
 
-func (c *scrubCall) stepToRottenBytes(p control.ScrubPlace) string {
+func (c *scrubCall) stepToCorruptBytes(p control.ScrubPosition) string {
 	return fmt.Sprintf("'urbdadm checksums %s/%d --copy-out %d --to FOLDER' gives you the bytes of such a block as they are.", c.res.Name, p.Volume, p.Offset)
 }
 
 // printChecksums says which share of the blocks a finished scrub has left protected. An empty block needs no checksum.
 func (c *scrubCall) printChecksums(s *control.Scrub) {
-	sums := s.Checksums
-	if sums.Nodes == 0 || s.State != control.ScrubFinished {
+	checksums := s.Checksums
+	if checksums.Nodes == 0 || s.State != control.ScrubFinished {
 		return
 	}
-	open := min(sums.Lacking+s.Left*4096, s.Total)
-	text := fmt.Sprintf("On %s, %s of the blocks have a checksum or are empty.", c.names(sums.Nodes), prose.Share(s.Total-open, s.Total))
-	if sums.Learnt > 0 {
-		text += fmt.Sprintf(" The scrub has filled checksums in where they were missing, within %s.", prose.Bytes(sums.Learnt))
+	open := min(checksums.Lacking+s.Left*4096, s.Total)
+	text := fmt.Sprintf("On %s, %s of the blocks have a checksum or are empty.", c.names(checksums.Nodes), prose.Share(s.Total-open, s.Total))
+	if checksums.Backfilled > 0 {
+		text += fmt.Sprintf(" The scrub has filled checksums in where they were missing, within %s.", prose.Bytes(checksums.Backfilled))
 	}
-	if without := c.nodesWithDisks() &^ sums.Nodes; without != 0 {
+	if without := c.nodesWithDisks() &^ checksums.Nodes; without != 0 {
 		text += fmt.Sprintf(" There are none on %s.", c.names(without))
 	}
 	c.detail("checked", "%s", text)

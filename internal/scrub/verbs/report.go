@@ -13,9 +13,9 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // This file puts scrubs into words.
@@ -46,7 +46,7 @@ func (c *scrubCall) names(set uint32) string {
 	return prose.List(all, "and")
 }
 
-func (c *scrubCall) place(p control.ScrubPlace) string {
+func (c *scrubCall) describePosition(p control.ScrubPosition) string {
 	return fmt.Sprintf("at offset %d of volume %d", p.Offset, p.Volume)
 }
 
@@ -97,8 +97,8 @@ func (c *scrubCall) printBeginning(before, now *control.Scrub) {
 
 // printStatus shows all that is known, and returns the exit code of the latest scrub.
 func (c *scrubCall) printStatus(all control.Scrubs) int {
-	if e := all.Errand; e != nil && (e.IsActive() || all.Latest == nil || e.Ended >= all.Latest.Ended && !all.Latest.IsActive()) {
-		c.printErrand(e)
+	if e := all.OneOff; e != nil && (e.IsActive() || all.Latest == nil || e.Ended >= all.Latest.Ended && !all.Latest.IsActive()) {
+		c.printOneOff(e)
 	}
 	latest := latestOf(all)
 	if latest == nil {
@@ -107,7 +107,7 @@ func (c *scrubCall) printStatus(all control.Scrubs) int {
 	}
 	code := c.printScrub(latest)
 	if last := all.Complete; last != nil && last.ID != latest.ID {
-		c.detail("before", "The last complete scrub ended at %s. It repaired %s automatically and %d on request, and left %d.", prose.Date(last.Ended), blocksOf(last.Mended), last.Repaired, last.Left)
+		c.detail("before", "The last complete scrub ended at %s. It repaired %s automatically and %d on request, and left %d.", prose.Date(last.Ended), blocksOf(last.Rewritten), last.Repaired, last.Left)
 	}
 	return code
 }
@@ -159,7 +159,7 @@ func (c *scrubCall) printScrub(s *control.Scrub) int {
 	default:
 		c.say("Differences remain in %s. The scrub of %s ended at %s, after %v.", blocksOf(s.Left), prose.Bytes(s.Total), prose.Date(s.Ended), took)
 	}
-	c.printMended(s)
+	c.printAutoRepaired(s)
 	c.printRepaired(s)
 	c.printLeft(s)
 	c.printChecksums(s)
@@ -174,8 +174,8 @@ func (c *scrubCall) printLeft(s *control.Scrub) {
 	for _, b := range s.Blocks {
 		var faults []string
 		switch {
-		case b.Rotten != 0:
-			faults = append(faults, c.faultOfRot(b))
+		case b.Corrupt != 0:
+			faults = append(faults, c.faultOfCorruption(b))
 		case b.IsLost:
 			faults = append(faults, "no disk can read it")
 		case b.Unreadable != 0:
@@ -190,7 +190,7 @@ func (c *scrubCall) printLeft(s *control.Scrub) {
 			faults = append(faults, "the copies differ, and none has a majority")
 		}
 		listed += (b.Bytes + 4095) / 4096
-		c.detail("left", "%s %s: %s", prose.Bytes(b.Bytes), c.place(b.ScrubPlace), strings.Join(faults, "; "))
+		c.detail("left", "%s %s: %s", prose.Bytes(b.Bytes), c.describePosition(b.ScrubPosition), strings.Join(faults, "; "))
 	}
 	if s.Left > listed {
 		c.detail("left", "%s more", blocksOf(s.Left-listed))
@@ -231,12 +231,12 @@ func (c *scrubCall) nextSteps(s *control.Scrub) (steps []string) {
 	if has(func(b control.ScrubBlocks) bool { return !b.Differs && !b.IsLost }) {
 		steps = append(steps, fmt.Sprintf("Run 'urbdadm scrub %s' again. Replace a disk that cannot read a block even then.", name))
 	}
-	if i := slices.IndexFunc(s.Blocks, func(b control.ScrubBlocks) bool { return b.IsLost && b.Rotten != 0 }); i >= 0 {
-		steps = append(steps, c.stepToRottenBytes(s.Blocks[i].ScrubPlace))
+	if i := slices.IndexFunc(s.Blocks, func(b control.ScrubBlocks) bool { return b.IsLost && b.Corrupt != 0 }); i >= 0 {
+		steps = append(steps, c.stepToCorruptBytes(s.Blocks[i].ScrubPosition))
 	}
 	if i := slices.IndexFunc(s.Blocks, func(b control.ScrubBlocks) bool { return b.IsLost }); i >= 0 {
 		steps = append(steps, fmt.Sprintf("Restore the file that has a lost block from a backup. If no copy is of use, give the block up: '%s'.",
-			c.commandFor(control.ScrubOptions{GiveUp: &s.Blocks[i].ScrubPlace})))
+			c.commandFor(control.ScrubOptions{GiveUp: &s.Blocks[i].ScrubPosition})))
 	}
 	return steps
 }
@@ -248,8 +248,8 @@ func (c *scrubCall) stepToOnePrimary() string {
 	return fmt.Sprintf("Run 'urbdadm primary %s' on one node first.", c.res.Name)
 }
 
-// printErrand says what has become of a one-off job, and returns its exit code.
-func (c *scrubCall) printErrand(s *control.Scrub) int {
+// printOneOff says what has become of a one-off job, and returns its exit code.
+func (c *scrubCall) printOneOff(s *control.Scrub) int {
 	o := s.Options
 	switch {
 	case s.State == control.ScrubRunning:
@@ -260,10 +260,10 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 		return c.printBroughtBack(s)
 	case o.KeepPart != nil:
 		return c.printKeptPart(s)
-	case o.GiveUp != nil && s.Mended > 0:
-		c.say("The block %s is given up: what no disk could read of it has zeroes now.", c.place(*o.GiveUp))
+	case o.GiveUp != nil && s.Rewritten > 0:
+		c.say("The block %s is given up: what no disk could read of it has zeroes now.", c.describePosition(*o.GiveUp))
 	case o.GiveUp != nil:
-		c.say("A good disk can read the block %s, so it was not given up.", c.place(*o.GiveUp))
+		c.say("A good disk can read the block %s, so it was not given up.", c.describePosition(*o.GiveUp))
 	case s.Left+s.Differing == 0:
 		c.say("The repair is undone.")
 	default:
@@ -285,12 +285,12 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 func (c *scrubCall) printKeptPart(s *control.Scrub) int {
 	part := s.Options.KeepPart
 	if s.Left == 0 {
-		c.say("All copies of %s %s are equal.", prose.Bytes(s.Total), c.place(part.ScrubPlace))
+		c.say("All copies of %s %s are equal.", prose.Bytes(s.Total), c.describePosition(part.ScrubPosition))
 	} else {
 		c.say("%s in %s %s could not be taken from %s, which has no good copy. 'urbdadm health %s' says what to do.",
-			blocksOf(s.Left), prose.Bytes(s.Total), c.place(part.ScrubPlace), c.name(part.Node), c.res.Name)
+			blocksOf(s.Left), prose.Bytes(s.Total), c.describePosition(part.ScrubPosition), c.name(part.Node), c.res.Name)
 	}
-	c.printMended(s)
+	c.printAutoRepaired(s)
 	c.printRepaired(s)
 	return exitCodeOf(s)
 }
@@ -304,7 +304,7 @@ func (c *scrubCall) printRepaired(s *control.Scrub) {
 
 // listSaved lists the files of saved blocks on this node.
 func (c *scrubCall) listSaved() (failed error) {
-	files, err := scrubbed.Files(kept.Scrubs.Path(folders.VarLib, c.res.Name))
+	files, err := scrubbed.Files(statefile.Scrubs.Path(folders.VarLib, c.res.Name))
 	if err != nil {
 		return err
 	}
@@ -323,13 +323,13 @@ func (c *scrubCall) listSaved() (failed error) {
 			}
 			count, losers = count+1, losers|set
 			if c.IsVerbose {
-				lines = append(lines, fmt.Sprintf("%s, from %s", c.place(control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}), c.names(set)))
+				lines = append(lines, fmt.Sprintf("%s, from %s", c.describePosition(control.ScrubPosition{Volume: b.Volume, Offset: b.Offset}), c.names(set)))
 			}
 			return nil
 		})
 		failed = errors.Join(failed, err)
 		by := "The scrub with the ID %d has"
-		if f.HasRot() {
+		if f.HasCorruptCopies() {
 			by = "The repairs of corrupt blocks with the ID %d have"
 		}
 		c.say(by+" saved %s of %s at %s in %s.", f.Scrub, blocksOf(count), c.names(losers), prose.Date(f.Begun.Unix()), f.Path)

@@ -58,7 +58,7 @@ const (
 const blockBytes = 4096
 
 const (
-	scrubPatience    = 15 * time.Second // How long the command follows a scrub that cannot go on.
+	scrubWaitTimeout = 15 * time.Second // How long the command follows a scrub that cannot go on.
 	scrubFirstPoll   = 20 * time.Millisecond
 	scrubLongestPoll = 500 * time.Millisecond
 )
@@ -240,7 +240,7 @@ func (c *scrubCall) options(mode string) (o control.ScrubOptions, err error) {
 	case "undo":
 		o.Undo, err = c.scrubToUndo()
 	case "give-up":
-		o.GiveUp, err = c.placeBehind("give-up")
+		o.GiveUp, err = c.positionFromOption("give-up")
 	case "bring-back":
 		return c.blockToBringBack(o.Keep)
 	case "offset":
@@ -250,7 +250,7 @@ func (c *scrubCall) options(mode string) (o control.ScrubOptions, err error) {
 }
 
 func (c *scrubCall) partToKeep(node uint8) (o control.ScrubOptions, _ error) {
-	place, err := c.placeBehind("offset")
+	position, err := c.positionFromOption("offset")
 	if err != nil {
 		return o, err
 	}
@@ -260,7 +260,7 @@ func (c *scrubCall) partToKeep(node uint8) (o control.ScrubOptions, _ error) {
 			return o, fmt.Errorf("--length: %q is no size. Write it as 8192 or 64K", c.First("length"))
 		}
 	}
-	return control.ScrubOptions{KeepPart: &control.ScrubKeepPart{ScrubPlace: *place, Bytes: uint64(length), Node: node}}, nil
+	return control.ScrubOptions{KeepPart: &control.ScrubKeepPart{ScrubPosition: *position, Bytes: uint64(length), Node: node}}, nil
 }
 
 func (c *scrubCall) nodeNamed(name string) (node uint8, ok bool) {
@@ -288,7 +288,7 @@ func (c *scrubCall) scrubToUndo() (uint64, error) {
 }
 
 // positionFromOption returns the volume and the offset that an option names.
-func (c *scrubCall) placeBehind(option string) (*control.ScrubPlace, error) {
+func (c *scrubCall) positionFromOption(option string) (*control.ScrubPosition, error) {
 	offset, err := strconv.ParseUint(c.First(option), 10, 64)
 	if err != nil {
 		return nil, fmt.Errorf("'%s' is no offset. Give it in bytes, as 'urbdadm health' prints it", c.First(option))
@@ -296,7 +296,7 @@ func (c *scrubCall) placeBehind(option string) (*control.ScrubPlace, error) {
 	_, volume, isNamed := strings.Cut(c.Words[0], "/")
 	for _, d := range c.res.Devices {
 		if strconv.Itoa(int(d.Volume)) == volume || !isNamed && len(c.res.Devices) == 1 {
-			return &control.ScrubPlace{Volume: d.Volume, Offset: offset}, nil
+			return &control.ScrubPosition{Volume: d.Volume, Offset: offset}, nil
 		}
 	}
 	return nil, fmt.Errorf("name one of its volumes, as in: urbdadm scrub %s/VOLUME --%s %d", c.res.Name, option, offset)
@@ -306,12 +306,12 @@ func (c *scrubCall) placeBehind(option string) (*control.ScrubPlace, error) {
 func (c *scrubCall) isAtShell() bool { return terminal.Is(c.Err) && terminal.Typed(c.In) }
 
 // confirmGivingUp asks only a person.
-func (c *scrubCall) confirmGivingUp(ctx context.Context, p control.ScrubPlace) bool {
+func (c *scrubCall) confirmGivingUp(ctx context.Context, p control.ScrubPosition) bool {
 	if c.Has("yes") || !c.isAtShell() {
 		return true
 	}
 	terminal.Labelled(c.Err, "warning", fmt.Sprintf("What no good disk can read of the block %s is overwritten with zeroes on all disks. "+
-		"The file that has this block is damaged then, and reads of it no longer fail. A disk that is away or Inconsistent may still have the data: see 'urbdadm health'.", c.place(p)))
+		"The file that has this block is damaged then, and reads of it no longer fail. A disk that is away or Inconsistent may still have the data: see 'urbdadm health'.", c.describePosition(p)))
 	if !c.IsYes(ctx, "Give the block up?") {
 		fmt.Fprintln(c.Err, "Nothing was changed. --yes skips this question.")
 		return false
@@ -323,7 +323,7 @@ func (c *scrubCall) stop() error {
 	all, err := c.ask(nil)
 	switch {
 	case err != nil:
-	case !all.Latest.IsActive() && !all.Errand.IsActive():
+	case !all.Latest.IsActive() && !all.OneOff.IsActive():
 		c.say("No scrub is under way.")
 	case c.DryRun:
 		c.say("The scrub would be stopped.")
@@ -373,7 +373,7 @@ func (c *scrubCall) awaitTurn(ctx context.Context) (isDue bool, err error) {
 }
 
 func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) (int, error) {
-	isErrand := o.IsErrand()
+	isOneOff := o.IsOneOff()
 	for anew := c.Has("restart"); ; anew, o.Many = false, true {
 		before, err := c.ask(nil)
 		if err != nil {
@@ -384,11 +384,11 @@ func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) 
 		if err != nil {
 			return 0, err
 		}
-		isOurs := isErrand || !before.Latest.IsActive()
-		if !isErrand {
+		isOurs := isOneOff || !before.Latest.IsActive()
+		if !isOneOff {
 			c.printBeginning(before.Latest, all.Latest)
 		}
-		s, isOver, err := c.follow(ctx, isErrand)
+		s, isOver, err := c.follow(ctx, isOneOff)
 		switch {
 		case err != nil:
 			return 0, err
@@ -397,8 +397,8 @@ func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) 
 		case !isOver:
 			c.say("The scrub goes on. 'urbdadm scrub %s --stop' stops it.", c.res.Name)
 			return exitNotFinished, nil
-		case isErrand:
-			return c.printErrand(s), nil
+		case isOneOff:
+			return c.printOneOff(s), nil
 		}
 		code := c.printScrub(s)
 		if s.State != control.ScrubAsking || !c.isAtShell() || !c.IsYes(ctx, "Repair all the same?") {
@@ -408,19 +408,19 @@ func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) 
 }
 
 // follow shows the progress of the latest scrub or one-off job until it ends or has waited for long. isOver is false after Ctrl-C.
-func (c *scrubCall) follow(ctx context.Context, isErrand bool) (s *control.Scrub, isOver bool, err error) {
+func (c *scrubCall) follow(ctx context.Context, isOneOff bool) (s *control.Scrub, isOver bool, err error) {
 	bar := progressBar{line: terminal.NewLine(c.Err)}
 	defer bar.line.Set("")
 	for poll, seenRunning := scrubFirstPoll, time.Now(); ; poll = min(poll*5/4, scrubLongestPoll) {
 		all, err := c.ask(nil)
-		if s = all.Latest; isErrand {
-			s = all.Errand
+		if s = all.Latest; isOneOff {
+			s = all.OneOff
 		}
 		if s != nil && s.State == control.ScrubRunning {
 			seenRunning = time.Now()
 		}
 		// After a restart the daemon knows the resource and its scrub again only a moment later.
-		switch isLate := time.Since(seenRunning) > scrubPatience; {
+		switch isLate := time.Since(seenRunning) > scrubWaitTimeout; {
 		case s == nil && isLate && err == nil:
 			return nil, true, errors.New("this node no longer knows of the scrub. Check it with 'urbdadm health'")
 		case s == nil && isLate:

@@ -80,7 +80,7 @@ func TestForcedAfterAShutdown(t *testing.T) {
 	t.Log("alpha comes back with its record, and with data of its own.")
 	before := invocation(beta)
 	alpha.Boot()
-	alpha.Await(db, "a refusal", func(s servicefile.Status) bool { return strings.Contains(s.Obstacle, "may run the service") })
+	alpha.Await(db, "a refusal", func(s servicefile.Status) bool { return strings.Contains(s.Blocker, "may run the service") })
 	expect(t, alpha.Sh("urbdadm role db; systemctl show -p ActiveState app"), "Secondary", "inactive")
 	alpha.Sh("urbdadm split-brain db --keep beta")
 	all.AwaitWhole(db)

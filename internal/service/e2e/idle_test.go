@@ -51,7 +51,7 @@ func TestEventsEndARest(t *testing.T) {
 	})
 	alpha.Sh("urbdadm service db --mount /srv/db --address 10.78.0.100/24 --unit app")
 	const dropIn = "/etc/systemd/system/app.service.d/urbd-service-db.conf"
-	for _, c := range []struct{ spoil, mend, says string }{
+	for _, c := range []struct{ breakIt, fix, says string }{
 		{"mv /opt/app /opt/old", "mv /opt/old /opt/app", "the program /opt/app/sleep"},
 		{"echo '/dev/sdc /srv/db ext4 defaults' >>/etc/fstab", "rm /etc/fstab", "is in /etc/fstab"},
 		{"ip address del 10.78.0.4/24 dev eth0", "ip address add 10.78.0.4/24 dev eth0", "no interface"},
@@ -60,10 +60,10 @@ func TestEventsEndARest(t *testing.T) {
 		{"urbdadm net-options db --allow-two-primaries=yes --yes", "urbdadm adjust db; systemctl daemon-reexec", "allows two Primaries"},
 	} {
 		awaitRest(t, beta)
-		beta.Sh(c.spoil)
-		beta.Await(db, c.says, func(s servicefile.Status) bool { return strings.Contains(s.Objection+s.Obstacle, c.says) })
-		beta.Sh(c.mend)
-		beta.Await(db, "no objection", func(s servicefile.Status) bool { return s.Phase != "" && s.Objection+s.Obstacle == "" })
+		beta.Sh(c.breakIt)
+		beta.Await(db, c.says, func(s servicefile.Status) bool { return strings.Contains(s.FailedChecks+s.Blocker, c.says) })
+		beta.Sh(c.fix)
+		beta.Await(db, "no objection", func(s servicefile.Status) bool { return s.Phase != "" && s.FailedChecks+s.Blocker == "" })
 	}
 
 	t.Log("A unit that is tied to the service is stopped on a standby, also after systemd has replaced its program.")

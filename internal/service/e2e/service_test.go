@@ -273,7 +273,7 @@ func TestShortCut(t *testing.T) {
 	beta.Await(db, "the start of the service", func(s servicefile.Status) bool {
 		return s.Phase == servicefile.Starting || s.Phase == servicefile.Running
 	})
-	alpha.Mend()
+	alpha.Reconnect()
 	alpha.AwaitPhase(db, servicefile.Standby)
 	all.AwaitWhole(db)
 	beta.AwaitPhase(db, servicefile.Running)

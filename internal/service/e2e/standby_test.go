@@ -34,19 +34,19 @@ func TestStandbyAndHistory(t *testing.T) {
 	alpha, beta, gamma := all[0], all[1], all[2]
 	alpha.Sh("urbdadm service db --mount /srv/db --unit app")
 	const dropIn = "/etc/systemd/system/app.service.d/test.conf"
-	for _, c := range []struct{ spoil, mend, says string }{
+	for _, c := range []struct{ breakIt, fix, says string }{
 		{"systemctl mask app", "systemctl unmask app", "app.service is masked"},
 		{`printf '[Unit]\nRequires=gone.service\n[Service]\nUser=gone\nExecStart=\nExecStart=/usr/bin/gone\n' >` + dropIn + `; systemctl daemon-reload
 			echo '/dev/sdc /srv/db/ ext4 defaults' >>/etc/fstab`, "rm " + dropIn + " /etc/fstab; systemctl daemon-reload",
 			"in /etc/fstab.*needs the unit gone.service.*program /usr/bin/gone.*user gone"},
 		{"mkdir -p /srv/db; mount -t tmpfs other /srv/db", "umount /srv/db", "something is mounted on /srv/db"},
 	} {
-		beta.Sh(c.spoil)
+		beta.Sh(c.breakIt)
 		awaitMatch(t, beta, "urbdadm health", "not fit for the service.*"+c.says)
 		awaitMatch(t, beta, "urbdadm move db", c.says+".*Nothing was changed")
 		awaitMatch(t, alpha, "urbdadm may-stop", "^No.*On beta:.*"+c.says)
 		awaitMatch(t, alpha, "urbdadm health", "No other node could take the service over")
-		beta.Sh(c.mend)
+		beta.Sh(c.fix)
 	}
 	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
 	beta.Sh("systemctl stop urbd-promoter@db")
@@ -92,7 +92,7 @@ func TestStandbyAndHistory(t *testing.T) {
 	all[:2].Each(func(m *servicelab.Machine) { // So it is when a node was down while the service was stopped.
 		m.Sh(`sed -i 's/"checksum":"[0-9a-f]*",//; s/"stopped"/"run"/' ` + servicefile.Path(db))
 		m.Await(db, "a refusal", func(s servicefile.Status) bool {
-			return s.Mode == servicefile.Run && strings.Contains(s.Obstacle, "has only a part")
+			return s.Mode == servicefile.Run && strings.Contains(s.Blocker, "has only a part")
 		})
 		expect(t, m.Sh("urbdadm role db"), "Secondary")
 	})

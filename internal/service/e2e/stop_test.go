@@ -56,7 +56,7 @@ func TestReplacedNodeKillsTheHolders(t *testing.T) {
 	alpha.Cut()
 	awaitOutput(t, alpha, "systemctl is-active on-mount on-socket bystander", "failed failed active")
 	beta.AwaitPhase(db, servicefile.Running)
-	alpha.Mend()
+	alpha.Reconnect()
 	alpha.AwaitPhase(db, servicefile.Standby)
 	expect(t, alpha.Sh("systemctl show -p MainPID urbd"), daemon)
 }

@@ -66,7 +66,7 @@ func TestServiceOfManyUnits(t *testing.T) {
 	beta.BreakShop()
 	alpha.AwaitPhase(db, servicefile.Running)
 	awaitFailure(beta, "web.service keeps ending")
-	beta.MendShop()
+	beta.RepairShop()
 	alpha.ShutDownFileSystem("/srv/db")
 	beta.AwaitPhase(db, servicefile.Running)
 	awaitFailure(alpha, "has shut down")

@@ -80,8 +80,8 @@ func isFloating(a netlink.Addr) bool {
 // Interface returns the name of the interface.
 func (a *Address) Interface() string { return a.link.Name }
 
-// IsHeld reports whether the interface has the address.
-func (a *Address) IsHeld() bool {
+// IsSet reports whether the interface has the address.
+func (a *Address) IsSet() bool {
 	all, _ := list() // In doubt it does not.
 	for _, other := range all {
 		if other.LinkIndex == a.link.Index && prefixOf(other) == a.prefix {
@@ -97,9 +97,9 @@ func (a *Address) request() (netlink.Link, *netlink.Addr) {
 		&netlink.Addr{IPNet: &net.IPNet{IP: ip.AsSlice(), Mask: net.CIDRMask(a.prefix.Bits(), ip.BitLen())}}
 }
 
-// Hold sets the address, or renews it. The kernel removes it when the lifetime is over. The address is deprecated from
+// Renew sets the address, or renews it. The kernel removes it when the lifetime is over. The address is deprecated from
 // the start, so that the node's own connections do not choose it as their source.
-func (a *Address) Hold(lifetime time.Duration) error {
+func (a *Address) Renew(lifetime time.Duration) error {
 	link, addr := a.request()
 	addr.ValidLft = int(lifetime / time.Second)
 	if addr.ValidLft < 1 {
@@ -125,8 +125,8 @@ func (a *Address) Drop() error {
 	return nil
 }
 
-// announcePatience limits the wait for an interface whose queue is full.
-const announcePatience = 100 * time.Millisecond
+// announceTimeout limits the wait for an interface whose queue is full.
+const announceTimeout = 100 * time.Millisecond
 
 // Announce has the neighbours replace what they remember of the address. An interface that is not Ethernet is left out.
 func (a *Address) Announce() (err error) {
@@ -156,7 +156,7 @@ func (a *Address) sendARP() error {
 	}
 	defer client.Close()
 	broadcast := net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
-	return errors.Join(client.SetDeadline(time.Now().Add(announcePatience)), client.WriteTo(packet, broadcast))
+	return errors.Join(client.SetDeadline(time.Now().Add(announceTimeout)), client.WriteTo(packet, broadcast))
 }
 
 // sendAdvertisement sends the unsolicited neighbour advertisement of RFC 4861, section 7.2.6.
@@ -168,5 +168,5 @@ func (a *Address) sendAdvertisement() error {
 	defer conn.Close()
 	advertisement := &ndp.NeighborAdvertisement{Override: true, TargetAddress: a.prefix.Addr(),
 		Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: a.link.HardwareAddr}}}
-	return errors.Join(conn.SetDeadline(time.Now().Add(announcePatience)), conn.WriteTo(advertisement, nil, netip.IPv6LinkLocalAllNodes()))
+	return errors.Join(conn.SetDeadline(time.Now().Add(announceTimeout)), conn.WriteTo(advertisement, nil, netip.IPv6LinkLocalAllNodes()))
 }

@@ -24,14 +24,14 @@ func findAddresses(s *servicefile.Service) (all []*floating.Address, err error) 
 // stillHasAddresses reports whether the addresses that an earlier promoter has set have not lapsed yet.
 func stillHasAddresses(s *servicefile.Service) bool {
 	all, err := findAddresses(s)
-	return err == nil && !slices.ContainsFunc(all, func(a *floating.Address) bool { return !a.IsHeld() })
+	return err == nil && !slices.ContainsFunc(all, func(a *floating.Address) bool { return !a.IsSet() })
 }
 
-// holdPatience is how old a decision may be when it reaches the kernel. The margin of the lease covers that much.
-const holdPatience = 100 * time.Millisecond
+// renewMargin is how old a decision may be when it reaches the kernel. The margin of the lease covers that much.
+const renewMargin = 100 * time.Millisecond
 
-// tendAddresses carries out what a decision of the given time says about the addresses.
-func (p *promoter) tendAddresses(d *rules.Decision, decidedAt time.Duration) (err error) {
+// updateAddresses carries out what a decision of the given time says about the addresses.
+func (p *promoter) updateAddresses(d *rules.Decision, decidedAt time.Duration) (err error) {
 	if d.DropAddress {
 		p.log.Info().Msg("giving the addresses up")
 		for _, a := range p.addresses {
@@ -52,13 +52,13 @@ func (p *promoter) tendAddresses(d *rules.Decision, decidedAt time.Duration) (er
 	}
 	for _, a := range p.addresses {
 		lifetime := d.Lifetime
-		if late := servicefile.Now() - decidedAt; late > holdPatience {
+		if late := servicefile.Now() - decidedAt; late > renewMargin {
 			lifetime = (lifetime - late).Truncate(time.Second)
 		}
 		if lifetime <= 0 {
 			return nil
 		}
-		if err := a.Hold(lifetime); err != nil {
+		if err := a.Renew(lifetime); err != nil {
 			return err
 		}
 	}

@@ -22,12 +22,12 @@ func (w *watch) runChecks(ctx context.Context) {
 	checks := rules.Checks{Since: servicefile.Now()}
 	for {
 		begun := servicefile.Now()
-		failure := runCheck(ctx, w.service.CheckCommand, rules.CheckPatience)
+		failure := runCheck(ctx, w.service.CheckCommand, rules.CheckTimeout)
 		w.checkForShutdown(failure)
 		w.mu.Lock()
 		last, wasChecked := w.check, w.isChecked
-		if failure == "" || w.excusedAt < begun {
-			w.check = checks.Note(servicefile.Now(), failure)
+		if failure == "" || w.ignoreBefore < begun {
+			w.check = checks.Observe(servicefile.Now(), failure)
 		}
 		w.isChecked = w.isChecked || failure == ""
 		if w.check != last || w.isChecked != wasChecked {
@@ -42,7 +42,7 @@ func (w *watch) runChecks(ctx context.Context) {
 
 // runCheck returns why a command has failed, with its output in a second line, or "". It leaves no process of the command
 // behind, and does not wait for one that hangs in the kernel.
-func runCheck(ctx context.Context, command string, patience time.Duration) string {
+func runCheck(ctx context.Context, command string, timeout time.Duration) string {
 	from, to, err := os.Pipe()
 	if err != nil {
 		return fmt.Sprint("the check cannot be started: ", err)
@@ -66,8 +66,8 @@ func runCheck(ctx context.Context, command string, patience time.Duration) strin
 	}()
 	select {
 	case err = <-ended:
-	case <-time.After(patience):
-		err = fmt.Errorf("no answer in %v", patience)
+	case <-time.After(timeout):
+		err = fmt.Errorf("no answer in %v", timeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

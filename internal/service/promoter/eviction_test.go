@@ -53,7 +53,7 @@ func TestFormerClientsAreKilled(t *testing.T) {
 		return client, server
 	}
 	p := &promoter{log: zerolog.Nop(), service: &servicefile.Service{}, machine: rules.Machine{Phase: rules.Running}}
-	look := func(clients string, f rules.Resource, act func()) {
+	lookup := func(clients string, f rules.Resource, act func()) {
 		d := control.Device{}
 		d.Stats.Socket, d.Facts.Clients = "1.sock", clients
 		synctest.Test(t, func(*testing.T) { // It waits for the goroutines.
@@ -64,13 +64,13 @@ func TestFormerClientsAreKilled(t *testing.T) {
 	}
 	healthy := rules.Resource{IsPrimary: true, HasQuorum: true}
 	earlier, server := connect()
-	look("earlier", healthy, func() {})
+	lookup("earlier", healthy, func() {})
 	server.Close()
 	guest, server := connect()
-	look("guest", healthy, func() {})
+	lookup("guest", healthy, func() {})
 	server.Close()
 	listener.Close()
-	look("", rules.Resource{HasQuorum: true}, func() { p.killHolders(false) })
+	lookup("", rules.Resource{HasQuorum: true}, func() { p.killHolders(false) })
 
 	silence.Close()
 	if err := earlier.Wait(); err != nil {

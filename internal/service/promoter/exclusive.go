@@ -39,8 +39,8 @@ func wantsRecord(r *control.Resource) bool {
 	return allowsOneWriter(r) && !r.Facts.LocalFlush && !slices.ContainsFunc(r.Connections, standsInTheWay)
 }
 
-// Unfit says why a resource cannot have a service, and what to do. It returns "" if it can.
-func Unfit(r *control.Resource) string {
+// WhyIneligible says why a resource cannot have a service, and what to do. It returns "" if it can.
+func WhyIneligible(r *control.Resource) string {
 	if by := r.Facts.RemovedBy; by != "" {
 		return fmt.Sprintf("this node has been removed from %s, and %s may run the service. 'urbdadm health %[1]s' says what to do", r.Name, by)
 	}
@@ -82,14 +82,14 @@ func needsNoLease(r *control.Resource) bool {
 // hasUnmetDisk reports whether a peer with a disk has not been connected since the resource came up (rule 3).
 func hasUnmetDisk(r *control.Resource) bool {
 	return absentPeer(r, func(c *control.Connection) bool {
-		return c.Facts.ApartSince == 0 && slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Conf.Bitmap })
+		return c.Facts.DisconnectedSince == 0 && slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Conf.Bitmap })
 	}) != ""
 }
 
 // mayRunElsewhere says why this node must not begin the service although the resource is fit for one, or returns "".
 func mayRunElsewhere(r *control.Resource) string {
 	diverged := absentPeer(r, func(c *control.Connection) bool { return health.InSplitBrain(r, c) })
-	isUnaccounted := func(d control.Device) bool { return !d.Facts.AbsentDisksAreExcused }
+	isUnaccounted := func(d control.Device) bool { return !d.Facts.AbsentDisksAreExcluded }
 	switch rival := rivalOf(r); {
 	case rival != "":
 		return fmt.Sprintf("%s was Primary too when the two nodes met, and may run the service. Connect them again, as 'urbdadm health %s' says", rival, r.Name)

@@ -15,7 +15,7 @@ func forcedNode() *control.Resource {
 	r := &control.Resource{Name: "db", Devices: make([]control.Device, 1), Connections: make([]control.Connection, 2)}
 	r.Opts.Quorum, r.Info.Role = genl.QuorumMajority, genl.RoleSecondary
 	d := &r.Devices[0]
-	d.Stats.Promise, d.Info.HasQuorum, d.Info.DiskState, d.Facts.AbsentDisksAreExcused = "drbd", true, genl.UpToDate, true
+	d.Stats.Guarantee, d.Info.HasQuorum, d.Info.DiskState, d.Facts.AbsentDisksAreExcluded = "drbd", true, genl.UpToDate, true
 	for i, name := range []string{"alpha", "gamma"} {
 		r.Connections[i].Net.Name, r.Connections[i].Net.WireProtocol = name, genl.ProtocolC
 	}
@@ -25,14 +25,14 @@ func forcedNode() *control.Resource {
 func TestServiceWithoutARecord(t *testing.T) {
 	type change = func(*control.Resource)
 	promote := func(r *control.Resource) { r.Info.Role = genl.RolePrimary }
-	loseAlpha := func(r *control.Resource) { r.Devices[0].Facts.AbsentDisksAreExcused = false }
-	keepRecord := func(r *control.Resource) { r.Devices[0].Stats.Promise = "urbd" }
+	loseAlpha := func(r *control.Resource) { r.Devices[0].Facts.AbsentDisksAreExcluded = false }
+	keepRecord := func(r *control.Resource) { r.Devices[0].Stats.Guarantee = "urbd" }
 	meet := func(cause state.Cause) change {
 		return func(r *control.Resource) { r.Connections[0].Facts.Cause = cause }
 	}
 	for name, c := range map[string]struct {
 		changes      []change
-		obstacle     string
+		blocker      string
 		hasAddresses bool
 	}{
 		"a forced Primary":         {[]change{promote}, "", true},
@@ -52,9 +52,9 @@ func TestServiceWithoutARecord(t *testing.T) {
 		for _, change := range c.changes {
 			change(r)
 		}
-		obstacle, facts := Unfit(r)+mayRunElsewhere(r), factsOf(r, time.Hour)
-		if (obstacle == "") != (c.obstacle == "") || !strings.Contains(obstacle, c.obstacle) || (facts.ConfirmedAt != 0) != c.hasAddresses {
-			t.Errorf("%s: the obstacle is %q, and the facts are %+v", name, obstacle, facts)
+		blocker, facts := WhyIneligible(r)+mayRunElsewhere(r), resourceFacts(r, time.Hour)
+		if (blocker == "") != (c.blocker == "") || !strings.Contains(blocker, c.blocker) || (facts.ConfirmedAt != 0) != c.hasAddresses {
+			t.Errorf("%s: the obstacle is %q, and the facts are %+v", name, blocker, facts)
 		}
 	}
 }

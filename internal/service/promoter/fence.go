@@ -72,7 +72,7 @@ func withFenceLock(resource string, do func() error) error {
 // Fence writes systemd's files for a service and all its members. With nil it removes them.
 func Fence(ctx context.Context, resource string, s *servicefile.Service) (set members.Set, err error) {
 	if s != nil {
-		if set, err = Survey(ctx, resource, s); err != nil {
+		if set, err = FindMembers(ctx, resource, s); err != nil {
 			return set, err
 		}
 	}
@@ -83,9 +83,9 @@ func Fence(ctx context.Context, resource string, s *servicefile.Service) (set me
 const fencePeriod = 5 * time.Second
 
 // keepFences renews the fences after each change on the node, until ctx ends. It sends what it cannot see to after each round.
-func keepFences(ctx context.Context, resource string, events *changes.Listener, log zerolog.Logger, doubts chan<- string) {
+func keepFences(ctx context.Context, resource string, events *changes.Listener, log zerolog.Logger, unitProblems chan<- string) {
 	for {
-		files, unlisted := surveyedFiles(ctx)
+		files, unlisted := memberFiles(ctx)
 		events.Follow(append(files, permitPath(resource), leavingPath(resource))...)
 		found, err := renewFences(ctx, resource, log)
 		if err != nil || unlisted != nil {
@@ -96,7 +96,7 @@ func keepFences(ctx context.Context, resource string, events *changes.Listener, 
 			found = append(found, "its units could not be checked: "+err.Error())
 		}
 		select {
-		case doubts <- strings.Join(found, ". "):
+		case unitProblems <- strings.Join(found, ". "):
 		case <-ctx.Done():
 		}
 		if events.Await(ctx, fencePeriod, nil) != nil {
@@ -105,16 +105,16 @@ func keepFences(ctx context.Context, resource string, events *changes.Listener, 
 	}
 }
 
-func renewFences(ctx context.Context, resource string, log zerolog.Logger) (doubts []string, err error) {
+func renewFences(ctx context.Context, resource string, log zerolog.Logger) (unitProblems []string, err error) {
 	s, _ := servicefile.Read(resource) // The loop reports a file that cannot be read.
 	if s == nil || !HasUnitFiles(resource, s) {
 		return nil, nil // This node does not run the service, or the loop reports that as well.
 	}
-	set, err := Survey(ctx, resource, s)
+	set, err := FindMembers(ctx, resource, s)
 	if err != nil {
 		return nil, err
 	}
-	return set.Doubts, withFenceLock(resource, func() error {
+	return set.Problems, withFenceLock(resource, func() error {
 		if now, _ := servicefile.Read(resource); !s.Equal(now) {
 			return nil
 		}
@@ -127,12 +127,12 @@ func renewFences(ctx context.Context, resource string, log zerolog.Logger) (doub
 		if IsHere(resource) || s.Mode == servicefile.Paused {
 			return nil
 		}
-		strays, err := Alive(ctx, &set)
-		if len(strays) == 0 {
+		strayUnits, err := Alive(ctx, &set)
+		if len(strayUnits) == 0 {
 			return err
 		}
-		log.Warn().Strs("units", strays).Msg("stopping units of the service, which this node does not have")
-		return systemd.BeginStop(ctx, strays...)
+		log.Warn().Strs("units", strayUnits).Msg("stopping units of the service, which this node does not have")
+		return systemd.BeginStop(ctx, strayUnits...)
 	})
 }
 

@@ -18,15 +18,15 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// Survey asks this node's systemd which units belong to a service.
-func Survey(ctx context.Context, resource string, s *servicefile.Service) (set members.Set, err error) {
+// FindMembers asks this node's systemd which units belong to a service.
+func FindMembers(ctx context.Context, resource string, s *servicefile.Service) (set members.Set, err error) {
 	if len(s.Units)+len(s.Mounts) == 0 {
 		return set, nil
 	}
 	err = systemd.Ask(ctx, func(ctx context.Context, conn *systemd.Conn) (failed error) {
 		dependents, failed := dependentsOf(ctx, conn, s)
 		known := map[string]*members.Unit{}
-		look := func(name string) *members.Unit {
+		lookup := func(name string) *members.Unit {
 			if known[name] == nil {
 				known[name] = &members.Unit{Name: name}
 				if failed == nil && !strings.Contains(name, "@.") { // systemd knows only the instances of a template.
@@ -40,7 +40,7 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 			failed = errors.Join(failed, err)
 			return pullsInFiles(dirs)
 		})
-		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Dependents: dependents, Earlier: fencedUnits(resource), Look: look,
+		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Dependents: dependents, Earlier: fencedUnits(resource), Lookup: lookup,
 			Mentioning: func(name string) []string { return mentions()[name] }})
 		return failed
 	})
@@ -56,9 +56,9 @@ func unitFolders(ctx context.Context, conn *systemd.Conn) (dirs []string, err er
 	return dirs, err
 }
 
-// surveyedFiles returns all files on which a Survey and the fences may depend, as changes.Listener.Follow takes them.
+// memberFiles returns all files on which a Survey and the fences may depend, as changes.Listener.Follow takes them.
 // systemd reads the file of a unit that it has not loaded yet without any reload.
-func surveyedFiles(ctx context.Context) (paths []string, err error) {
+func memberFiles(ctx context.Context) (paths []string, err error) {
 	var dirs []string
 	err = systemd.Ask(ctx, func(ctx context.Context, conn *systemd.Conn) (err error) {
 		dirs, err = unitFolders(ctx, conn)
@@ -163,7 +163,7 @@ func readUnit(ctx context.Context, conn *systemd.Conn, resource string, s *servi
 	u.Name = p.text("Id")
 	u.Pulls, u.PulledBy = p.list("Wants", "Requires", "BindsTo", "Upholds"), p.list("WantedBy", "RequiredBy", "BoundBy", "UpheldBy", "RequisiteOf")
 	u.Pulls = append(u.Pulls, mountsFor(s, p.list("RequiresMountsFor"))...) // systemd adds these only when their units exist.
-	u.Follows, u.Leads = p.list("PartOf", "BindsTo"), p.list("ConsistsOf", "BoundBy")
+	u.StopsWith, u.Stops = p.list("PartOf", "BindsTo"), p.list("ConsistsOf", "BoundBy")
 	u.Triggers, u.TriggeredBy = p.list("Triggers"), p.list("TriggeredBy")
 	u.IsSpecial = slices.Contains(p.list("Documentation"), "man:systemd.special(7)")
 	u.Unfenceable = whyUnfenceable(resource, p)

@@ -28,10 +28,10 @@ import (
 // Fitness is the result of a look at a node.
 type Fitness struct {
 	Refusals []string // What speaks against the service here. Each says what to do.
-	// BarsStart says that a start would certainly fail, or do harm. Otherwise the promoter still tries, because a
+	// BlocksStart says that a start would certainly fail, or do harm. Otherwise the promoter still tries, because a
 	// service that might run is better than none.
-	BarsStart bool
-	Remarks   []string // What the plan of a set-up tells.
+	BlocksStart bool
+	Remarks     []string // What the plan of a set-up tells.
 
 	files      []string    // The result depends on these, as changes.Listener.Follow takes them.
 	hasChanged func() bool // It repeats the checks that no event announces, and is nil if there are none.
@@ -42,7 +42,7 @@ func (f *Fitness) poll(check func(*Fitness)) {
 	var first Fitness
 	check(&first)
 	f.Refusals, f.Remarks = append(f.Refusals, first.Refusals...), append(f.Remarks, first.Remarks...)
-	f.BarsStart = f.BarsStart || first.BarsStart
+	f.BlocksStart = f.BlocksStart || first.BlocksStart
 	others := f.hasChanged
 	f.hasChanged = func() bool {
 		var again Fitness
@@ -57,13 +57,13 @@ func (f *Fitness) lacks(path string) bool {
 	return isMissing(path)
 }
 
-func (f *Fitness) object(format string, args ...any) {
+func (f *Fitness) refuse(format string, args ...any) {
 	f.Refusals = append(f.Refusals, fmt.Sprintf(format, args...))
 }
 
-func (f *Fitness) bar(format string, args ...any) {
-	f.object(format, args...)
-	f.BarsStart = true
+func (f *Fitness) blockStart(format string, args ...any) {
+	f.refuse(format, args...)
+	f.BlocksStart = true
 }
 
 func (f *Fitness) remark(format string, args ...any) {
@@ -78,7 +78,7 @@ func CheckNode(ctx context.Context, r *control.Resource, s *servicefile.Service,
 		return f, err
 	}
 	if own[0].LoadState != "loaded" {
-		f.object("the unit urbd-promoter@.service is %s. Install this release of urbd, and run 'systemctl daemon-reload'", own[0].LoadState)
+		f.refuse("the unit urbd-promoter@.service is %s. Install this release of urbd, and run 'systemctl daemon-reload'", own[0].LoadState)
 	}
 	if !IsCandidate(r, s) {
 		f.remark("It has no disk, and does not run the service.")
@@ -92,7 +92,7 @@ func CheckNode(ctx context.Context, r *control.Resource, s *servicefile.Service,
 	}
 	for _, a := range s.Addresses {
 		if found, err := floating.Find(a.Prefix, a.Interface); err != nil {
-			f.bar("%v", err)
+			f.blockStart("%v", err)
 		} else {
 			f.remark("%v goes on the interface %s.", a.Prefix, found.Interface())
 		}
@@ -116,7 +116,7 @@ func (f *Fitness) checkOtherServices(name string, want *servicefile.Service) {
 		taken := partNames(theirs)
 		for _, part := range partNames(want) {
 			if slices.Contains(taken, part) {
-				f.bar("%s belongs to the service of %s. Choose another one, or give one resource several volumes", part, other)
+				f.blockStart("%s belongs to the service of %s. Choose another one, or give one resource several volumes", part, other)
 			}
 		}
 	}
@@ -136,11 +136,11 @@ func partNames(s *servicefile.Service) []string {
 func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m servicefile.Mount, hasService bool) error {
 	d := r.Device(m.Volume)
 	if d == nil {
-		f.bar("%s has no volume %d for %s. Name a volume that it has, as in --mount %d:%[3]s", r.Name, m.Volume, m.Dir, r.Devices[0].Volume)
+		f.blockStart("%s has no volume %d for %s. Name a volume that it has, as in --mount %d:%[3]s", r.Name, m.Volume, m.Dir, r.Devices[0].Volume)
 		return nil
 	}
 	if d.Stats.Socket != "" && f.lacks(Device(d)) {
-		f.object("volume %d is an NBD socket, and --mount needs a block device. Use a kernel with ublk: 'urbdadm doctor' says more", m.Volume)
+		f.refuse("volume %d is an NBD socket, and --mount needs a block device. Use a kernel with ublk: 'urbdadm doctor' says more", m.Volume)
 	}
 	if m.KeyFile != "" {
 		f.poll(func(f *Fitness) { f.checkKey(ctx, r.Name, m, d) }) // A peer may change the keys on the disk.
@@ -154,22 +154,22 @@ func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m service
 	f.files = append(f.files, withTarget(fstab)...)
 	switch {
 	case file != "" && !OwnsFile(r.Name, file):
-		f.bar("%s is mounted by /etc/fstab or by a unit of its own (%s). Remove that entry, and run 'systemctl daemon-reload'", m.Dir, file)
+		f.blockStart("%s is mounted by /etc/fstab or by a unit of its own (%s). Remove that entry, and run 'systemctl daemon-reload'", m.Dir, file)
 	case isMounted && (file == "" || !hasService):
-		f.bar("something is mounted on %s. Run 'umount %[1]s' there", m.Dir)
+		f.blockStart("something is mounted on %s. Run 'umount %[1]s' there", m.Dir)
 	case isInFstab(m.Dir): // The service's own mount unit hides such an entry from systemd.
-		f.object("%s is in /etc/fstab. Remove that entry, and run 'systemctl daemon-reload'", m.Dir)
+		f.refuse("%s is in /etc/fstab. Remove that entry, and run 'systemctl daemon-reload'", m.Dir)
 	}
 	if isMounted { // A look at the folder would be one at the volume, and could hang or keep it busy.
 		return nil
 	}
 	f.files = append(f.files, m.Dir)
 	if real, err := resolve(m.Dir); err != nil {
-		f.bar("%v. Choose another folder", err)
+		f.blockStart("%v. Choose another folder", err)
 	} else if real != m.Dir {
-		f.bar("%s has a symbolic link in it, which systemd does not mount on. Give %s instead", m.Dir, real)
+		f.blockStart("%s has a symbolic link in it, which systemd does not mount on. Give %s instead", m.Dir, real)
 	} else if isUsed, err := hasEntries(m.Dir); errors.Is(err, unix.ENOTDIR) {
-		f.bar("%s is no folder. Remove it, or choose another one", m.Dir)
+		f.blockStart("%s is no folder. Remove it, or choose another one", m.Dir)
 	} else if isUsed {
 		f.remark("Warning: %s is not empty. The volume will hide those files, and they are not copied to it.", m.Dir)
 	}
@@ -217,11 +217,11 @@ func (f *Fitness) checkUnit(ctx context.Context, s *servicefile.Service, name st
 		return err
 	}
 	if unit["LoadState"] != "loaded" {
-		f.bar("the unit %s is %s. %s", name, unit["LoadState"], install)
+		f.blockStart("the unit %s is %s. %s", name, unit["LoadState"], install)
 		return nil
 	}
 	if file, _ := unit["FragmentPath"].(string); file != "" && f.lacks(file) { // systemd notices that at its next reload.
-		f.object("the file %s of the unit %s is gone. %s", file, name, install)
+		f.refuse("the file %s of the unit %s is gone. %s", file, name, install)
 	}
 	var needed []string
 	for _, key := range []string{"Requires", "Requisite", "BindsTo"} {
@@ -237,7 +237,7 @@ func (f *Fitness) checkUnit(ctx context.Context, s *servicefile.Service, name st
 	for _, u := range states {
 		// A mount that is not found may be one of the service, whose unit is not written yet.
 		if u.LoadState != "loaded" && HasEnded(u) && !strings.HasSuffix(u.Name, ".mount") {
-			f.object("%s needs the unit %s, which is %s. %s", name, u.Name, u.LoadState, install)
+			f.refuse("%s needs the unit %s, which is %s. %s", name, u.Name, u.LoadState, install)
 		}
 	}
 	if unit["RootDirectory"] == "" && unit["RootImage"] == "" {
@@ -255,7 +255,7 @@ func (f *Fitness) checkProgram(ctx context.Context, s *servicefile.Service, name
 		path, _ := c[0].(string)
 		mayFail, _ := c[2].(bool)
 		if !mayFail && len(binds)+len(readOnlyBinds) == 0 && isOfAPackage(path, s) && f.lacks(path) {
-			f.object("the program %s of %s is missing. Install it on each node that may run the service", path, name)
+			f.refuse("the program %s of %s is missing. Install it on each node that may run the service", path, name)
 		}
 	}
 	if account, _ := unit["User"].(string); account != "" && unit["DynamicUser"] != true {
@@ -288,7 +288,7 @@ func (f *Fitness) checkUser(ctx context.Context, account, unit string) {
 		const notFound = 2 // Package user reads only /etc/passwd, and getent also asks a directory.
 		failed, ok := errors.AsType[*exec.ExitError](exec.CommandContext(ctx, "getent", "passwd", "--", account).Run())
 		if ok && failed.ExitCode() == notFound {
-			f.object("the user %s of %s does not exist. Add it, with the same id as on the other nodes", account, unit)
+			f.refuse("the user %s of %s does not exist. Add it, with the same id as on the other nodes", account, unit)
 		}
 	})
 }

@@ -21,15 +21,15 @@ const settleTime = 2 * time.Second
 
 // listenToDaemon calls stir whenever the daemon's view of a resource may have changed, and all the time while that
 // cannot be known.
-func listenToDaemon(ctx context.Context, resource string, stir func()) {
+func listenToDaemon(ctx context.Context, resource string, wake func()) {
 	for ; ctx.Err() == nil; _ = pause.For(ctx, period) {
-		hearDaemon(ctx, resource, stir)
-		stir()
+		receiveEvents(ctx, resource, wake)
+		wake()
 	}
 }
 
-// hearDaemon returns when the daemon has ended or fails. The loop's own look reports why.
-func hearDaemon(ctx context.Context, resource string, stir func()) {
+// receiveEvents returns when the daemon has ended or fails. The loop's own look reports why.
+func receiveEvents(ctx context.Context, resource string, wake func()) {
 	daemon, err := netlink.Dial()
 	if err != nil {
 		return
@@ -43,26 +43,26 @@ func hearDaemon(ctx context.Context, resource string, stir func()) {
 		return
 	}
 	defer daemon.Watch()()
-	stir()
+	wake()
 	for {
 		event, err := daemon.Receive(0)
 		if err != nil { // That includes the loss of events.
 			return
 		}
 		if about, err := event.Message.Context(); err != nil || about.ResourceName == resource {
-			stir()
+			wake()
 		}
 	}
 }
 
-// stir says that the daemon has news. Any goroutine may call it.
-func (p *promoter) stir() {
-	p.stirredAt.Store(int64(servicefile.Now()))
+// wake says that the daemon has news. Any goroutine may call it.
+func (p *promoter) wake() {
+	p.wokenAt.Store(int64(servicefile.Now()))
 	p.events.Wake()
 }
 
 func (p *promoter) isSettled() bool {
-	return servicefile.Now()-time.Duration(p.stirredAt.Load()) >= settleTime
+	return servicefile.Now()-time.Duration(p.wokenAt.Load()) >= settleTime
 }
 
 // followOwnFiles has the loop woken by the files that it reads itself. keepFences follows those of systemd.
@@ -78,45 +78,45 @@ func withTarget(path string) []string {
 	return []string{path}
 }
 
-// isNewBeat reports whether a sign of life is due, if the last one was given at some time. The promoters of a node give
+// isHeartbeatDue reports whether a sign of life is due, if the last one was given at some time. The promoters of a node give
 // theirs at the same instants, which lets the daemon sleep in between.
-func isNewBeat(last, now time.Duration) bool {
+func isHeartbeatDue(last, now time.Duration) bool {
 	return now/servicefile.StatusPeriod != last/servicefile.StatusPeriod
 }
 
 // pauseAfter returns when the loop runs next, unless an event comes first. The last step began at steppedAt, and has
 // allowed a rest.
-func pauseAfter(steppedAt, rest time.Duration) time.Duration {
+func pauseAfter(steppedAt, idle time.Duration) time.Duration {
 	now := servicefile.Now()
-	if rest == 0 {
+	if idle == 0 {
 		return steppedAt + period - now
 	}
-	return min(rest-(now-steppedAt), servicefile.StatusPeriod-now%servicefile.StatusPeriod)
+	return min(idle-(now-steppedAt), servicefile.StatusPeriod-now%servicefile.StatusPeriod)
 }
 
 // sleep waits until the next step is due. In a rest without end it gives the signs of life, and looks at nothing.
-func (p *promoter) sleep(steppedAt, rest time.Duration, restarts <-chan bool) (isRestart bool) {
+func (p *promoter) sleep(steppedAt, idle time.Duration, restarts <-chan bool) (isRestart bool) {
 	woken := p.events.Woken()
-	if rest == 0 {
+	if idle == 0 {
 		woken = nil
 	}
 	for {
 		select {
-		case <-time.After(pauseAfter(steppedAt, rest)):
-			if rest == rules.Forever {
+		case <-time.After(pauseAfter(steppedAt, idle)):
+			if idle == rules.Forever {
 				p.writeStatus(p.status)
-				p.standing.tell(p.standing.note)
+				p.readiness.sendNote(p.readiness.note)
 				continue
 			}
 		case <-woken:
 			p.followOwnFiles()
 			if servicefile.Now() < steppedAt+period { // Events make the steps no more frequent than they are without a rest.
-				woken, rest = nil, 0
+				woken, idle = nil, 0
 				continue
 			}
-		case p.unfenced = <-p.doubts:
-		case result := <-p.standing.checked:
-			p.standing.take(result)
+		case p.unfenced = <-p.unitProblems:
+		case result := <-p.readiness.checked:
+			p.readiness.setResult(result)
 		case err := <-p.done:
 			p.finish(err)
 		case isRestart = <-restarts:

@@ -108,7 +108,7 @@ func (w worker) demote(ctx context.Context) error {
 	}
 	err := program.Run(ctx, w.setup, "secondary", w.resource)
 	if err != nil {
-		if _, gone := Look(w.resource); !errors.Is(gone, errNotUp) {
+		if _, gone := LoadResource(w.resource); !errors.Is(gone, errNotUp) {
 			return err
 		}
 	}

@@ -74,24 +74,24 @@ func (f *Fitness) checkKey(ctx context.Context, resource string, m servicefile.M
 	info, err := os.Stat(m.KeyFile)
 	switch {
 	case len(mappingName(resource, m)) > longestMapping:
-		f.bar("the device mapper takes no name as long as %s. Give the resource a shorter name", mappingName(resource, m))
+		f.blockStart("the device mapper takes no name as long as %s. Give the resource a shorter name", mappingName(resource, m))
 	case missing != nil:
-		f.bar("the program cryptsetup is missing. Install it on each node that may run the service")
+		f.blockStart("the program cryptsetup is missing. Install it on each node that may run the service")
 	case err != nil || !info.Mode().IsRegular() || info.Size() == 0:
-		f.bar("the key file %s is missing, empty or no regular file. Copy it to each node that may run the service", m.KeyFile)
+		f.blockStart("the key file %s is missing, empty or no regular file. Copy it to each node that may run the service", m.KeyFile)
 	case info.Mode()&0o077 != 0:
-		f.object("other users can read or change the key file %s. Run 'chmod 600 %[1]s' there", m.KeyFile)
+		f.refuse("other users can read or change the key file %s. Run 'chmod 600 %[1]s' there", m.KeyFile)
 	case GoodDisk(d) == "":
 		f.remark("The key file %s cannot be tried here, because this node has no UpToDate disk.", m.KeyFile)
 	default:
-		if err := tryKey(ctx, keyTrial{m.KeyFile, GoodDisk(d), info.ModTime().UnixNano(), info.Size(), headerDigest(GoodDisk(d))}); err != nil {
-			f.object("the key file %s does not open LUKS on volume %d: %v", m.KeyFile, m.Volume, err)
+		if err := tryKey(ctx, keyTest{m.KeyFile, GoodDisk(d), info.ModTime().UnixNano(), info.Size(), headerDigest(GoodDisk(d))}); err != nil {
+			f.refuse("the key file %s does not open LUKS on volume %d: %v", m.KeyFile, m.Volume, err)
 		}
 	}
 }
 
-// A keyTrial is one version of a key file, and one version of the header on the disk for which it is meant.
-type keyTrial struct {
+// A keyTest is one version of a key file, and one version of the header on the disk for which it is meant.
+type keyTest struct {
 	file, disk    string
 	changed, size int64
 	header        [sha256.Size]byte
@@ -115,20 +115,20 @@ func headerDigest(disk string) (digest [sha256.Size]byte) {
 	return sha256.Sum256(block)
 }
 
-// keyTrials has a func() error for each keyTrial. A trial may take seconds and a GiB of memory, so its result is kept.
-var keyTrials sync.Map
+// keyTests has a func() error for each keyTest. A trial may take seconds and a GiB of memory, so its result is kept.
+var keyTests sync.Map
 
-// failedTrialLifetime is how soon a trial is repeated that may have failed by chance, as for lack of memory.
-const failedTrialLifetime = time.Minute
+// failedKeyTestTTL is how soon a trial is repeated that may have failed by chance, as for lack of memory.
+const failedKeyTestTTL = time.Minute
 
 // tryKey reads the header on the lower disk, because a Secondary's volume cannot be opened.
-func tryKey(ctx context.Context, t keyTrial) error {
-	result, _ := keyTrials.LoadOrStore(t, sync.OnceValue(func() error {
+func tryKey(ctx context.Context, t keyTest) error {
+	result, _ := keyTests.LoadOrStore(t, sync.OnceValue(func() error {
 		err := testKey(ctx, t.file, t.disk)
 		if err == nil {
 			return nil
 		}
-		time.AfterFunc(failedTrialLifetime, func() { keyTrials.Delete(t) })
+		time.AfterFunc(failedKeyTestTTL, func() { keyTests.Delete(t) })
 		return fmt.Errorf("%w. %s", err, keyAdvice(ctx, t))
 	}))
 	return result.(func() error)()
@@ -140,7 +140,7 @@ func testKey(ctx context.Context, file, disk string) error {
 }
 
 // keyAdvice says what to do about a key that has failed. It names luksFormat only where that destroys no header.
-func keyAdvice(ctx context.Context, t keyTrial) string {
+func keyAdvice(ctx context.Context, t keyTest) string {
 	if !HasLUKS(t.disk) {
 		return "If the volume is new, run 'cryptsetup luksFormat' on it"
 	}

@@ -16,7 +16,7 @@ func storedMembers(ctx context.Context, resource string) (members.Set, error) {
 	if s == nil {
 		return members.Set{}, err
 	}
-	return Survey(ctx, resource, s)
+	return FindMembers(ctx, resource, s)
 }
 
 // ActiveUnits returns the members of a resource's service that are active. It leaves out the instances of a template,

@@ -32,15 +32,15 @@ type promoter struct {
 	fileErr    error // Why the service's file could not be read last.
 	machine    rules.Machine
 	daemon     daemon
-	standing   *standing
+	readiness  *readiness
 	addresses  []*floating.Address // They are known while this node has them.
 	eviction   eviction
 	isQuitting bool
 
-	node      *changes.Watcher
-	events    *changes.Listener // It wakes the loop.
-	stirredAt atomic.Int64      // When the daemon has last had news, as a time.Duration.
-	doubts    chan string       // The results of the rounds over the fences.
+	node         *changes.Watcher
+	events       *changes.Listener // It wakes the loop.
+	wokenAt      atomic.Int64      // When the daemon has last had news, as a time.Duration.
+	unitProblems chan string       // The results of the rounds over the fences.
 
 	done      chan error // It is nil while no job is under way.
 	cancelJob context.CancelFunc
@@ -74,24 +74,24 @@ func Run(quit context.Context, resource, setup string, log zerolog.Logger) error
 	defer lock.Close()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	p := &promoter{resource: resource, setup: setup, log: log, service: s, node: changes.Watch(ctx, log), doubts: make(chan string)}
+	p := &promoter{resource: resource, setup: setup, log: log, service: s, node: changes.Watch(ctx, log), unitProblems: make(chan string)}
 	p.events = p.node.Listen(ctx)
-	p.stir()
+	p.wake()
 	p.resume()
-	p.standing = newStanding(resource, p.machine.Phase != rules.Standby, p.node.Listen(ctx), p.stir, log)
-	defer p.standing.close()
-	go p.standing.keepChecking(ctx)
-	go keepFences(ctx, resource, p.node.Listen(ctx), log, p.doubts)
-	go listenToDaemon(ctx, resource, p.stir)
+	p.readiness = newReadiness(resource, p.machine.Phase != rules.Standby, p.node.Listen(ctx), p.wake, log)
+	defer p.readiness.close()
+	go p.readiness.keepChecking(ctx)
+	go keepFences(ctx, resource, p.node.Listen(ctx), log, p.unitProblems)
+	go listenToDaemon(ctx, resource, p.wake)
 	restarts := make(chan bool, 1)
 	context.AfterFunc(quit, func() { restarts <- queuedJob(resource) == "restart" })
 	for {
 		steppedAt := servicefile.Now()
-		rest := p.step()
+		idle := p.step()
 		if p.isQuitting && p.machine.Phase == rules.Standby && p.done == nil {
 			return servicefile.RemoveStatus(resource)
 		}
-		if isRestart := p.sleep(steppedAt, rest, restarts); isRestart {
+		if isRestart := p.sleep(steppedAt, idle, restarts); isRestart {
 			return nil
 		}
 	}
@@ -133,7 +133,7 @@ func (p *promoter) resume() {
 		p.machine.Failures, p.machine.Failure = last.Failures, last.Failure+"\n"+last.Log
 	}
 	if last.FailsEverywhere {
-		p.machine.KeepStaying()
+		p.machine.MarkFailsEverywhere()
 	}
 }
 
@@ -142,20 +142,20 @@ func (p *promoter) step() time.Duration {
 	p.readService()
 	move := servicefile.ReadMove(p.resource)
 	askedAt := servicefile.Now()
-	r, err := p.daemon.look(p.resource)
-	obstacle := p.obstacle(r, err)
+	r, err := p.daemon.load(p.resource)
+	blocker := p.blocker(r, err)
 	s := p.service
 	condition := p.watch.condition()
 	p.isQuitting = p.isQuitting || p.watch.seesShutdown() // The watch notes a shutdown before the failure that it causes.
-	f := rules.Facts{Wish: p.wish(move), HasAddresses: len(s.Addresses) > 0, HasMounts: len(s.Mounts) > 0,
+	f := rules.Facts{Intent: p.intent(move), HasAddresses: len(s.Addresses) > 0, HasMounts: len(s.Mounts) > 0,
 		StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Condition: condition,
 		DefersUnits: s.Mode == servicefile.Paused}
 	if r != nil {
-		f.Resource = factsOf(r, askedAt)
+		f.Resource = resourceFacts(r, askedAt)
 		p.trackHolders(r, f.Resource)
-		f.Resource.IsFit = obstacle == "" && IsCandidate(r, s) && !p.standing.barsStart()
+		f.Resource.IsFit = blocker == "" && IsCandidate(r, s) && !p.readiness.blocksStart()
 		if r.Facts.RemovedBy != "" { // Without a record, quorum would not stop a service that runs.
-			f.Wish = rules.Leave
+			f.Intent = rules.Leave
 		}
 	} else {
 		p.eviction.hasLostDaemon = true
@@ -166,22 +166,22 @@ func (p *promoter) step() time.Duration {
 	f.IsSettled = p.isSettled() && move == nil && p.fileErr == nil // A move ends by itself, and so may an error.
 	f.Now = servicefile.Now()
 	d := p.machine.Step(&f)
-	if err := p.tendAddresses(&d, f.Now); err != nil {
+	if err := p.updateAddresses(&d, f.Now); err != nil {
 		p.machine.Fail(f.Now, err.Error())
-		d.Rest = 0
+		d.Idle = 0
 	}
 	p.act(&d, r)
-	p.keepWatch()
+	p.updateWatch()
 	if r == nil || !f.Resource.HasQuorum || f.HasAddresses && !p.machine.HasAddress(f.Now) {
-		p.watch.excuse()
+		p.watch.ignoreCheckFailure()
 	}
 	if p.machine.Phase != p.phase {
-		p.stir()
+		p.wake()
 	}
-	p.standing.show(r, s, p.machine.Phase, !p.isSettled())
-	p.keepStanding(r, obstacle)
-	p.report(obstacle)
-	return d.Rest
+	p.readiness.setInput(r, s, p.machine.Phase, !p.isSettled())
+	p.updateReadiness(r, blocker)
+	p.report(blocker)
+	return d.Idle
 }
 
 // readService takes up changes of the service's file. While the service is here its parts stay those that were started.
@@ -198,7 +198,7 @@ func (p *promoter) readService() {
 	}
 }
 
-func (p *promoter) wish(move *servicefile.Move) rules.Wish {
+func (p *promoter) intent(move *servicefile.Move) rules.Intent {
 	switch {
 	case p.isQuitting || p.service.Mode == servicefile.Stopped:
 		return rules.Leave
@@ -212,15 +212,15 @@ func (p *promoter) wish(move *servicefile.Move) rules.Wish {
 	return rules.Leave
 }
 
-// obstacle says why this node would not start the service, or returns "". err is that of the look at the resource.
-func (p *promoter) obstacle(r *control.Resource, err error) string {
+// blocker says why this node would not start the service, or returns "". err is that of the look at the resource.
+func (p *promoter) blocker(r *control.Resource, err error) string {
 	switch {
 	case err != nil:
 		return err.Error()
 	case p.fileErr != nil:
 		return fmt.Sprintf("%v. Correct the file, or repeat 'urbdadm service' with all its options", p.fileErr)
-	case Unfit(r) != "":
-		return Unfit(r)
+	case WhyIneligible(r) != "":
+		return WhyIneligible(r)
 	case p.machine.Phase == rules.Standby && IsCandidate(r, p.service) && !HasUnitFiles(p.resource, p.service):
 		return fmt.Sprintf("systemd's files for the service are missing or were changed. Run 'urbdadm service %s resume' to write them", p.resource)
 	case IsCandidate(r, p.service):
@@ -265,8 +265,8 @@ func (p *promoter) finish(err error) {
 	p.machine.Done(servicefile.Now(), err)
 }
 
-// keepWatch has the service watched for as long as it runs.
-func (p *promoter) keepWatch() {
+// updateWatch has the service watched for as long as it runs.
+func (p *promoter) updateWatch() {
 	// The units of a paused service may be stopped and started. What was seen of them then must not count after the pause.
 	isRunning := p.machine.Phase == rules.Running && p.service.Mode != servicefile.Paused
 	if p.watch != nil && (!isRunning || p.watch.service.CheckCommand != p.service.CheckCommand) {
@@ -280,11 +280,11 @@ func (p *promoter) keepWatch() {
 }
 
 // report logs what has changed, and writes the status.
-func (p *promoter) report(obstacle string) {
+func (p *promoter) report(blocker string) {
 	m, now := &p.machine, servicefile.Now()
-	s := servicefile.Status{At: p.status.At, Mode: p.service.Mode, Obstacle: obstacle, Stuck: m.Stuck, Failures: m.Failures}
+	s := servicefile.Status{At: p.status.At, Mode: p.service.Mode, Blocker: blocker, Stuck: m.Stuck, Failures: m.Failures}
 	s.Unfenced, s.FailsEverywhere = p.unfenced, m.FailsEverywhere()
-	s.Objection, s.Moves = p.standing.objection(), p.standing.chronicle.history.Last().Moves
+	s.FailedChecks, s.Moves = p.readiness.failedChecks(), p.readiness.tracker.history.Last().Moves
 	s.Failure, s.Log, _ = strings.Cut(m.Failure, "\n")
 	switch {
 	case m.Phase == rules.Standby:
@@ -312,7 +312,7 @@ func (p *promoter) report(obstacle string) {
 	if s.Stuck != "" && s.Stuck != p.status.Stuck {
 		p.log.Error().Str("why", s.Stuck).Msg("the service does not stop")
 	}
-	if s != p.status || isNewBeat(s.At, now) {
+	if s != p.status || isHeartbeatDue(s.At, now) {
 		p.writeStatus(s)
 	}
 }

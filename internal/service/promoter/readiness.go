@@ -22,56 +22,56 @@ import (
 const (
 	checkPeriod = 2 * time.Second // How often a promoter repeats CheckNode while its node changes.
 	notePeriod  = time.Second     // How often it repeats its note while the daemon has news, such as a new connection.
-	// firstCheckPatience is how long a start waits for the result of the first check.
-	firstCheckPatience = 5 * time.Second
-	// lastWordPatience is how long a promoter that ends waits for its history to be stored, and for its last note.
-	lastWordPatience = 2 * time.Second
-	notedStays       = 10
+	// firstCheckTimeout is how long a start waits for the result of the first check.
+	firstCheckTimeout = 5 * time.Second
+	// closeTimeout is how long a promoter that ends waits for its history to be stored, and for its last note.
+	closeTimeout   = 2 * time.Second
+	tenuresPerNote = 10
 )
 
-// standing is what a promoter knows and tells beside its work: whether its node could run the service, and the service's
+// readiness is what a promoter knows and tells beside its work: whether its node could run the service, and the service's
 // history. All of its I/O is done beside the loop.
-type standing struct {
+type readiness struct {
 	since   time.Duration
 	fitness *Fitness // It is nil until the first check has ended.
-	toCheck atomic.Pointer[subject]
+	toCheck atomic.Pointer[checkInput]
 	events  *changes.Listener // It wakes keepChecking.
-	checked chan verdict
+	checked chan checkResult
 
-	chronicle chronicle
-	stored    servicefile.History
-	note      string
-	notedAt   time.Duration
+	tracker historyTracker
+	stored  servicefile.History
+	note    string
+	notedAt time.Duration
 
 	toStore chan servicefile.History
-	toTell  chan string
+	toSend  chan string
 	workers sync.WaitGroup
 }
 
-// A subject is what the loop has last seen of the things that CheckNode needs.
-type subject struct {
+// A checkInput is what the loop has last seen of the things that CheckNode needs.
+type checkInput struct {
 	resource *control.Resource // It is nil while the daemon does not answer.
 	service  *servicefile.Service
 	phase    rules.Phase
-	turn     int // It counts the changes of the phase.
+	phaseSeq int // It counts the changes of the phase.
 }
 
-// A verdict is the result of a check that began in some turn.
-type verdict struct {
-	fitness *Fitness
-	turn    int
+// A checkResult is the result of a check that began in some turn.
+type checkResult struct {
+	fitness  *Fitness
+	phaseSeq int
 }
 
-// newStanding calls stir when the daemon has not taken a note.
-func newStanding(resource string, hasService bool, events *changes.Listener, stir func(), log zerolog.Logger) *standing {
+// newReadiness calls stir when the daemon has not taken a note.
+func newReadiness(resource string, hasService bool, events *changes.Listener, wake func(), log zerolog.Logger) *readiness {
 	h, err := servicefile.ReadHistory(resource)
 	if err != nil {
 		log.Warn().Err(err).Msg("the history of the service begins anew, with what the other nodes tell")
 	}
 	node, _ := os.Hostname() // The system call does not fail.
-	s := &standing{since: servicefile.Now(), chronicle: resumeChronicle(node, h, hasService, time.Now()), stored: h,
-		toStore: make(chan servicefile.History, 1), toTell: make(chan string, 1), events: events, checked: make(chan verdict)}
-	s.toCheck.Store(&subject{})
+	s := &readiness{since: servicefile.Now(), tracker: resumeHistory(node, h, hasService, time.Now()), stored: h,
+		toStore: make(chan servicefile.History, 1), toSend: make(chan string, 1), events: events, checked: make(chan checkResult)}
+	s.toCheck.Store(&checkInput{})
 	s.workers.Go(func() {
 		for h := range s.toStore {
 			if err := servicefile.WriteHistory(resource, h); err != nil {
@@ -82,19 +82,19 @@ func newStanding(resource string, hasService bool, events *changes.Listener, sti
 	s.workers.Go(func() {
 		var d daemon
 		defer d.hangUp()
-		for note := range s.toTell {
-			if d.tell(resource, note) != nil { // The peers count on this node no longer, and are right.
-				stir()
+		for note := range s.toSend {
+			if d.sendNote(resource, note) != nil { // The peers count on this node no longer, and are right.
+				wake()
 			}
 		}
 	})
 	return s
 }
 
-// tell has a note sent to the peers.
-func (s *standing) tell(note string) {
+// sendNote has a note sent to the peers.
+func (s *readiness) sendNote(note string) {
 	s.note, s.notedAt = note, servicefile.Now()
-	replace(s.toTell, note)
+	replace(s.toSend, note)
 }
 
 // replace puts a value into a channel that has room for one, in the place of one that was not taken yet.
@@ -107,32 +107,32 @@ func replace[T any](to chan T, value T) {
 }
 
 // close lets the workers finish.
-func (s *standing) close() {
+func (s *readiness) close() {
 	close(s.toStore)
-	close(s.toTell)
+	close(s.toSend)
 	done := make(chan struct{})
 	go func() { s.workers.Wait(); close(done) }()
 	select {
 	case <-done:
-	case <-time.After(lastWordPatience):
+	case <-time.After(closeTimeout):
 	}
 }
 
-// show gives keepChecking what the loop has seen. r may be nil. mayDiffer says that r may not be as it was.
-func (s *standing) show(r *control.Resource, service *servicefile.Service, phase rules.Phase, mayDiffer bool) {
+// setInput gives keepChecking what the loop has seen. r may be nil. mayDiffer says that r may not be as it was.
+func (s *readiness) setInput(r *control.Resource, service *servicefile.Service, phase rules.Phase, mayDiffer bool) {
 	last := s.toCheck.Load()
-	next := &subject{r, service, phase, last.turn}
+	next := &checkInput{r, service, phase, last.phaseSeq}
 	if phase != last.phase {
-		next.turn++
+		next.phaseSeq++
 	}
 	s.toCheck.Store(next)
-	if mayDiffer || next.turn != last.turn || (r == nil) != (last.resource == nil) || !service.Equal(last.service) {
+	if mayDiffer || next.phaseSeq != last.phaseSeq || (r == nil) != (last.resource == nil) || !service.Equal(last.service) {
 		s.events.Wake()
 	}
 }
 
 // keepChecking repeats CheckNode whenever its answer may have changed, until ctx ends.
-func (s *standing) keepChecking(ctx context.Context) {
+func (s *readiness) keepChecking(ctx context.Context) {
 	for ctx.Err() == nil {
 		in := s.toCheck.Load()
 		if in.resource == nil {
@@ -147,7 +147,7 @@ func (s *standing) keepChecking(ctx context.Context) {
 			s.events.Wake()
 		} else {
 			select {
-			case s.checked <- verdict{&f, in.turn}:
+			case s.checked <- checkResult{&f, in.phaseSeq}:
 			case <-ctx.Done():
 			}
 		}
@@ -156,57 +156,57 @@ func (s *standing) keepChecking(ctx context.Context) {
 	}
 }
 
-// take drops the result of a check during which the phase has changed, because a mount may have been taken for a foreign one.
-func (s *standing) take(v verdict) {
-	if v.turn == s.toCheck.Load().turn {
+// setResult drops the result of a check during which the phase has changed, because a mount may have been taken for a foreign one.
+func (s *readiness) setResult(v checkResult) {
+	if v.phaseSeq == s.toCheck.Load().phaseSeq {
 		s.fitness = v.fitness
 	}
 }
 
-// barsStart reports whether the promoter must not try to get the service.
-func (s *standing) barsStart() bool {
+// blocksStart reports whether the promoter must not try to get the service.
+func (s *readiness) blocksStart() bool {
 	if s.fitness == nil {
-		return servicefile.Now()-s.since < firstCheckPatience
+		return servicefile.Now()-s.since < firstCheckTimeout
 	}
-	return s.fitness.BarsStart
+	return s.fitness.BlocksStart
 }
 
-func (s *standing) objection() string {
+func (s *readiness) failedChecks() string {
 	if s.fitness == nil {
 		return ""
 	}
 	return strings.Join(s.fitness.Refusals, "; ")
 }
 
-// keepStanding brings the history up to date, stores it, and tells the peers of it and of this node. r may be nil.
-func (p *promoter) keepStanding(r *control.Resource, obstacle string) {
-	s, m := p.standing, &p.machine
+// updateReadiness brings the history up to date, stores it, and tells the peers of it and of this node. r may be nil.
+func (p *promoter) updateReadiness(r *control.Resource, blocker string) {
+	s, m := p.readiness, &p.machine
 	if r != nil {
-		s.chronicle.hear(r)
+		s.tracker.mergePeers(r)
 	}
 	if m.Phase > rules.Standby && m.Phase < rules.Halting || m.FailsEverywhere() { // The tries in one place are one stay.
-		s.chronicle.serve(r, time.Now())
-	} else if s.chronicle.stay != nil {
-		s.chronicle.leave(p.whyLeft(), time.Now())
+		s.tracker.markActive(r, time.Now())
+	} else if s.tracker.current != nil {
+		s.tracker.markStopped(p.whyLeft(), time.Now())
 	}
-	h := s.chronicle.history
+	h := s.tracker.history
 	if !slices.Equal(h, s.stored) {
 		s.stored = h
 		replace(s.toStore, h)
 	}
-	note := servicefile.Note{Objection: s.objection(), HasFailed: m.Failures > 0, Stays: h[max(0, len(h)-notedStays):]}
+	note := servicefile.Note{WhyNotReady: s.failedChecks(), HasFailed: m.Failures > 0, Tenures: h[max(0, len(h)-tenuresPerNote):]}
 	switch {
-	case note.Objection != "":
-	case obstacle != "":
-		note.Objection = obstacle
+	case note.WhyNotReady != "":
+	case blocker != "":
+		note.WhyNotReady = blocker
 	case m.Stuck != "":
-		note.Objection = "the last stop of the service has not ended there"
+		note.WhyNotReady = "the last stop of the service has not ended there"
 	default:
 		note.IsReady = !p.isQuitting && s.fitness != nil && p.service.Mode == servicefile.Run && r != nil && IsCandidate(r, p.service)
 	}
 	text, now := note.Encode(genl.MaxServiceNote), servicefile.Now()
-	if text != s.note || isNewBeat(s.notedAt, now) || !p.isSettled() && now-s.notedAt >= notePeriod {
-		s.tell(text)
+	if text != s.note || isHeartbeatDue(s.notedAt, now) || !p.isSettled() && now-s.notedAt >= notePeriod {
+		s.sendNote(text)
 	}
 }
 

@@ -15,20 +15,20 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// lookPatience is how long the loop waits for the daemon. The addresses have lapsed by then.
-const lookPatience = 2 * time.Second
+// daemonTimeout is how long the loop waits for the daemon. The addresses have lapsed by then.
+const daemonTimeout = 2 * time.Second
 
 // daemon is the promoter's way to the daemon. It outlasts upgrades and crashes.
 type daemon struct{ client *netlink.Client }
 
-// ask puts one question to the daemon, and waits at most lookPatience for the answer.
+// ask puts one question to the daemon, and waits at most daemonTimeout for the answer.
 func (d *daemon) ask(question func(*netlink.Client) error) (err error) {
 	if d.client == nil {
 		if d.client, err = netlink.Dial(); err != nil {
 			return err
 		}
 	}
-	limit := time.AfterFunc(lookPatience, d.client.Interrupt)
+	limit := time.AfterFunc(daemonTimeout, d.client.Interrupt)
 	if err = question(d.client); !limit.Stop() || err != nil {
 		d.hangUp()
 	}
@@ -42,8 +42,8 @@ func (d *daemon) hangUp() {
 	}
 }
 
-// tell hands the daemon a note for the peers.
-func (d *daemon) tell(resource, note string) error {
+// sendNote hands the daemon a note for the peers.
+func (d *daemon) sendNote(resource, note string) error {
 	m := genl.NewMessage(genl.CmdTellService, genl.NoMinor, 0)
 	m.PutContext(genl.Named(resource))
 	m.Put(&genl.ServiceParms{Note: note})
@@ -53,8 +53,8 @@ func (d *daemon) tell(resource, note string) error {
 	})
 }
 
-// look returns the resource as it is now. The error says why it cannot be used.
-func (d *daemon) look(name string) (*control.Resource, error) {
+// load returns the resource as it is now. The error says why it cannot be used.
+func (d *daemon) load(name string) (*control.Resource, error) {
 	var t *client.Tree
 	err := d.ask(func(c *netlink.Client) (err error) {
 		t, err = client.ConfirmPrimary(c, name)
@@ -81,11 +81,11 @@ func isReplaced(r *control.Resource) bool {
 
 var errNotUp = errors.New("is not up")
 
-// Look returns a resource as a promoter would see it.
-func Look(name string) (*control.Resource, error) {
+// LoadResource returns a resource as a promoter would see it.
+func LoadResource(name string) (*control.Resource, error) {
 	var d daemon
 	defer d.hangUp()
-	return d.look(name)
+	return d.load(name)
 }
 
 // IsCandidate reports whether a service may run on this node.
@@ -103,8 +103,8 @@ func HasGoodDisks(r *control.Resource) bool {
 	return !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.DiskState != genl.UpToDate })
 }
 
-// factsOf condenses a resource for the rules. askedAt is a time before the daemon was asked.
-func factsOf(r *control.Resource, askedAt time.Duration) *rules.Resource {
+// resourceFacts condenses a resource for the rules. askedAt is a time before the daemon was asked.
+func resourceFacts(r *control.Resource, askedAt time.Duration) *rules.Resource {
 	f := &rules.Resource{IsPrimary: r.Info.Role == genl.RolePrimary || isReplaced(r), IsReplaced: isReplaced(r), HasQuorum: true, ConfirmedAt: askedAt,
 		MayPromote: client.PromotionOf(r).May, HasDisk: HasGoodDisks(r), HasRival: rivalOf(r) != "", HasUnmetDisk: hasUnmetDisk(r)}
 	for i := range r.Devices {

@@ -42,10 +42,10 @@ func explainEnd(ctx context.Context, u systemd.State) string {
 			text += fmt.Sprint(" ", status)
 		}
 	}
-	return text + "\n" + lastWords(ctx, u.Name)
+	return text + "\n" + recentLog(ctx, u.Name)
 }
 
-func lastWords(ctx context.Context, unit string) string {
+func recentLog(ctx context.Context, unit string) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // The service is down meanwhile.
 	defer cancel()
 	log, _ := exec.CommandContext(ctx, "journalctl", "--quiet", "--boot", "--lines=3", "--output=cat", "_SYSTEMD_UNIT="+unit).Output()

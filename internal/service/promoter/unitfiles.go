@@ -10,10 +10,10 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -47,7 +47,7 @@ func heading(resource string) string {
 	return "# Written by 'urbdadm service " + resource + "', which also changes and removes it.\n"
 }
 
-func dropInName(resource string) string { return kept.DropIn.In("", resource) }
+func dropInName(resource string) string { return statefile.DropIn.In("", resource) }
 
 var dropInPattern = pattern.Lazy(`^urbd-service-(.+)\.conf$`)
 
@@ -60,11 +60,11 @@ func unitFiles(resource string, s *servicefile.Service, found []members.Member) 
 	files := map[string]string{}
 	literal := strings.NewReplacer("%", "%%").Replace
 	fence := heading(resource) + "[Unit]\nConditionPathExists=" + permitPath(resource) + "\n"
-	dropIn := func(name string) string { return kept.DropIn.Path(unitDir, name, resource) }
+	dropIn := func(name string) string { return statefile.DropIn.Path(unitDir, name, resource) }
 	// A shutdown stops what comes after the promoter first, so the promoter is left to give the role up.
 	common := fence + "After=" + Unit(resource) + "\n"
 	for _, m := range s.Mounts {
-		files[kept.Mount.Path(unitDir, unit.UnitNamePathEscape(m.Dir))] = common + fmt.Sprintf(
+		files[statefile.Mount.Path(unitDir, unit.UnitNamePathEscape(m.Dir))] = common + fmt.Sprintf(
 			"Description=Volume %d of %s\nDefaultDependencies=no\nConflicts=umount.target\nBefore=umount.target\n"+
 				"[Mount]\nWhat=%s\nWhere=%s\nOptions=%s\n", m.Volume, resource, volumeLink(resource, m.Volume), literal(m.Dir), m.Options)
 	}

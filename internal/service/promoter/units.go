@@ -19,7 +19,7 @@ import (
 
 // startUnits starts the named units one after the other, and with them the members that a boot would have started.
 func (w worker) startUnits(ctx context.Context) error {
-	set, err := Survey(ctx, w.resource, w.service)
+	set, err := FindMembers(ctx, w.resource, w.service)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (w worker) stopUnits(ctx context.Context) error {
 	if err := withdrawPermit(w.resource); err != nil {
 		return err
 	}
-	set, err := Survey(ctx, w.resource, w.service)
+	set, err := FindMembers(ctx, w.resource, w.service)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func StopMembers(ctx context.Context, set *members.Set) error {
 
 // kill ends the programs of a service whose stop is under way, and cannot be waited for.
 func (w worker) kill(ctx context.Context) {
-	set, err := Survey(ctx, w.resource, w.service)
+	set, err := FindMembers(ctx, w.resource, w.service)
 	if err == nil {
 		// systemd would restart a killed unit that has Restart=, unless its stop is queued.
 		alive, _ := Alive(ctx, &set) // killPrograms says what is wrong with systemd.

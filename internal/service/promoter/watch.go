@@ -35,7 +35,7 @@ type watch struct {
 	mu                  sync.Mutex
 	units, files, check rules.Condition
 	isChecked           bool          // The check has passed once, or there is none.
-	excusedAt           time.Duration // When urbd itself has last kept the service from answering.
+	ignoreBefore        time.Duration // When urbd itself has last kept the service from answering.
 }
 
 // startWatch begins to watch a service. isInherited is true if an earlier promoter has started it.
@@ -83,7 +83,7 @@ func (w *watch) condition() (c rules.Condition) {
 		if part.Failure != "" {
 			return part
 		}
-		c.IsAiling = c.IsAiling || part.IsAiling
+		c.IsDegraded = c.IsDegraded || part.IsDegraded
 	}
 	return c
 }
@@ -98,12 +98,12 @@ func (w *watch) awaitsCheck() bool {
 	return !w.isChecked
 }
 
-// excuse says that the service cannot answer at the moment, through no fault of its own. w may be nil.
-func (w *watch) excuse() {
+// ignoreCheckFailure says that the service cannot answer at the moment, through no fault of its own. w may be nil.
+func (w *watch) ignoreCheckFailure() {
 	if w != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.excusedAt = servicefile.Now()
+		w.ignoreBefore = servicefile.Now()
 	}
 }
 
@@ -122,7 +122,7 @@ func (w *watch) watchFileSystems(ctx context.Context) {
 func (w *watch) watchUnits(ctx context.Context, events *changes.Listener, isInherited bool) {
 	var vital []*vitalUnit
 	for {
-		set, err := Survey(ctx, w.resource, w.service)
+		set, err := FindMembers(ctx, w.resource, w.service)
 		if err == nil {
 			vital = vitalUnits(ctx, &set, isInherited)
 			break
@@ -132,7 +132,7 @@ func (w *watch) watchUnits(ctx context.Context, events *changes.Listener, isInhe
 		}
 	}
 	for ; ctx.Err() == nil; _ = events.Await(ctx, watchPeriod, nil) {
-		c, err := w.judge(ctx, vital)
+		c, err := w.evaluate(ctx, vital)
 		if err == nil { // While systemd does not answer, nothing new is known.
 			w.set(&w.units, c)
 		}
@@ -142,15 +142,15 @@ func (w *watch) watchUnits(ctx context.Context, events *changes.Listener, isInhe
 	}
 }
 
-func (w *watch) judge(ctx context.Context, vital []*vitalUnit) (rules.Condition, error) {
+func (w *watch) evaluate(ctx context.Context, vital []*vitalUnit) (rules.Condition, error) {
 	mounts, err := systemd.States(ctx, mountUnits(w.service)...)
 	if i := slices.IndexFunc(mounts, HasEnded); i >= 0 {
 		return rules.Condition{Failure: explainEnd(ctx, mounts[i]), NeedsRestart: true}, nil
 	}
-	if err = errors.Join(err, lookAtUnits(ctx, vital)); err != nil {
+	if err = errors.Join(err, pollUnits(ctx, vital)); err != nil {
 		return rules.Condition{}, err
 	}
-	return judgeUnits(ctx, vital), nil
+	return evaluateUnits(ctx, vital), nil
 }
 
 // A vitalUnit is a member without which the service does not work.
@@ -169,14 +169,14 @@ func vitalUnits(ctx context.Context, set *members.Set, isInherited bool) (vital 
 		alive, _ = Alive(ctx, set) // The named units are watched in any case.
 	}
 	for _, m := range set.Members {
-		if m.IsNamed || m.IsVital && (!isInherited || m.IsOnCall || slices.Contains(alive, m.Name)) {
+		if m.IsNamed || m.IsVital && (!isInherited || m.IsOnDemand || slices.Contains(alive, m.Name)) {
 			vital = append(vital, &vitalUnit{Member: m})
 		}
 	}
 	return vital
 }
 
-func lookAtUnits(ctx context.Context, vital []*vitalUnit) error {
+func pollUnits(ctx context.Context, vital []*vitalUnit) error {
 	if len(vital) == 0 {
 		return nil
 	}
@@ -189,7 +189,7 @@ func lookAtUnits(ctx context.Context, vital []*vitalUnit) error {
 			u.state = states[0]
 			u.wasActive = u.wasActive || u.state.ActiveState == "active"
 			if filepath.Ext(u.Name) == ".service" {
-				if err := u.lookAtService(ctx, conn); err != nil {
+				if err := u.pollService(ctx, conn); err != nil {
 					return err
 				}
 			}
@@ -198,7 +198,7 @@ func lookAtUnits(ctx context.Context, vital []*vitalUnit) error {
 	})
 }
 
-func (u *vitalUnit) lookAtService(ctx context.Context, conn *systemd.Conn) (err error) {
+func (u *vitalUnit) pollService(ctx context.Context, conn *systemd.Conn) (err error) {
 	if HasEnded(u.state) {
 		const exited = int32(1) // CLD_EXITED
 		var p properties
@@ -209,21 +209,21 @@ func (u *vitalUnit) lookAtService(ctx context.Context, conn *systemd.Conn) (err 
 	count, err := conn.GetServicePropertyContext(ctx, u.Name, "NRestarts")
 	if err == nil {
 		n, _ := count.Value.Value().(uint32)
-		u.restarts.Note(servicefile.Now(), n, u.state.ActiveState == "active", u.state.SubState == "auto-restart")
+		u.restarts.Observe(servicefile.Now(), n, u.state.ActiveState == "active", u.state.SubState == "auto-restart")
 	}
 	return err
 }
 
-func judgeUnits(ctx context.Context, vital []*vitalUnit) (c rules.Condition) {
+func evaluateUnits(ctx context.Context, vital []*vitalUnit) (c rules.Condition) {
 	for _, u := range vital {
-		hasStopped := u.IsNamed || u.wasActive && !u.IsOnCall && !u.isJob
+		hasStopped := u.IsNamed || u.wasActive && !u.IsOnDemand && !u.isJob
 		switch {
 		case HasEnded(u.state) && (hasStopped || u.state.ActiveState == "failed" || isAllOver(vital, u)):
 			return rules.Condition{Failure: explainEnd(ctx, u.state)}
 		case u.restarts.IsLoop():
-			return rules.Condition{Failure: u.Name + " keeps ending, although systemd restarts it\n" + lastWords(ctx, u.Name)}
+			return rules.Condition{Failure: u.Name + " keeps ending, although systemd restarts it\n" + recentLog(ctx, u.Name)}
 		}
-		c.IsAiling = c.IsAiling || u.restarts.IsRecent()
+		c.IsDegraded = c.IsDegraded || u.restarts.IsRecent()
 	}
 	return c
 }
@@ -234,5 +234,5 @@ func isAllOver(vital []*vitalUnit, u *vitalUnit) bool {
 		isTarget := filepath.Ext(other.Name) == ".target"
 		return other.Root == u.Root && !isTarget && !HasEnded(other.state)
 	}
-	return !u.IsOnCall && !slices.ContainsFunc(vital, isAlive)
+	return !u.IsOnDemand && !slices.ContainsFunc(vital, isAlive)
 }

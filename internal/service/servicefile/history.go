@@ -6,12 +6,12 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// A Stay is one time that a node has had the service, from the start to the stop. Node and Began tell it from all others.
-type Stay struct {
+// A Tenure is one time that a node has had the service, from the start to the stop. Node and Began tell it from all others.
+type Tenure struct {
 	Number int    `json:"number"` // It orders the stays, because the clocks of the nodes may differ.
 	Moves  int    `json:"moves"`  // How often the service has changed its node, up to this stay.
 	Node   string `json:"node"`
@@ -25,45 +25,45 @@ type Stay struct {
 
 // A History is the last stays of a service, with the oldest first. Every node keeps one, and adds what the others know.
 // No method changes its receiver, so goroutines may share a History.
-type History []Stay
+type History []Tenure
 
 const (
-	maxStays = 200
-	maxWhy   = 300 // characters
+	maxTenures = 200
+	maxWhy     = 300 // characters
 )
 
-func (s Stay) is(other Stay) bool { return s.Node == other.Node && s.Began == other.Began }
+func (s Tenure) is(other Tenure) bool { return s.Node == other.Node && s.Began == other.Began }
 
 // Last returns the newest stay, or the zero value.
-func (h History) Last() Stay {
+func (h History) Last() Tenure {
 	if len(h) == 0 {
-		return Stay{}
+		return Tenure{}
 	}
 	return h[len(h)-1]
 }
 
 // Merge returns the history with what another node knows. Nodes that merge the same stays get the same, in any order.
-func (h History) Merge(stays ...Stay) History {
+func (h History) Merge(tenures ...Tenure) History {
 	h = slices.Clone(h)
-	for _, s := range stays {
+	for _, s := range tenures {
 		i := slices.IndexFunc(h, s.is)
 		if i < 0 {
 			h = append(h, s)
 			continue
 		}
-		best := slices.MinFunc([]Stay{h[i], s}, betterEndFirst)
+		best := slices.MinFunc([]Tenure{h[i], s}, betterEndFirst)
 		best.Number, best.Moves = max(h[i].Number, s.Number), max(h[i].Moves, s.Moves)
 		h[i] = best
 	}
-	slices.SortFunc(h, func(a, b Stay) int {
+	slices.SortFunc(h, func(a, b Tenure) int {
 		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Began, b.Began), cmp.Compare(a.Node, b.Node))
 	})
-	return h[max(0, len(h)-maxStays):]
+	return h[max(0, len(h)-maxTenures):]
 }
 
 // betterEndFirst prefers the node's own account of the end of a stay, and then the one that was made first.
-func betterEndFirst(a, b Stay) int {
-	rank := func(s Stay) int {
+func betterEndFirst(a, b Tenure) int {
+	rank := func(s Tenure) int {
 		switch {
 		case s.Ended == 0:
 			return 2
@@ -75,8 +75,8 @@ func betterEndFirst(a, b Stay) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Ended, b.Ended), cmp.Compare(a.Why, b.Why))
 }
 
-// Follow makes s the newest stay, unless it is that already.
-func (h History) Follow(s Stay) History {
+// Append makes s the newest stay, unless it is that already.
+func (h History) Append(s Tenure) History {
 	last := h.Last()
 	if last.is(s) {
 		return h
@@ -89,7 +89,7 @@ func (h History) Follow(s Stay) History {
 }
 
 // End notes the end of a stay.
-func (h History) End(s Stay, at int64, why string, isInferred bool) History {
+func (h History) End(s Tenure, at int64, why string, isInferred bool) History {
 	if text := []rune(why); len(text) > maxWhy {
 		why = string(text[:maxWhy]) + "..."
 	}
@@ -98,15 +98,15 @@ func (h History) End(s Stay, at int64, why string, isInferred bool) History {
 }
 
 // HistoryDir has the histories. Only tests change it.
-var HistoryDir = kept.History.Folder(folders.VarLib)
+var HistoryDir = statefile.History.Folder(folders.VarLib)
 
 var historyFile = stored.Kind{IsIndented: true, Next: "Remove it. The other nodes have the history too"}
 
 type storedHistory struct {
-	Stays History `json:"stays"`
+	Tenures History `json:"stays"`
 }
 
-func historyPath(resource string) string { return kept.History.In(HistoryDir, resource) }
+func historyPath(resource string) string { return statefile.History.In(HistoryDir, resource) }
 
 // ReadHistory returns what this node knows of the history of a service.
 func ReadHistory(resource string) (History, error) {
@@ -114,7 +114,7 @@ func ReadHistory(resource string) (History, error) {
 	if file == nil {
 		return nil, err
 	}
-	return file.Stays, nil
+	return file.Tenures, nil
 }
 
 // WriteHistory replaces the history of a service, and makes the new file stable.

@@ -6,11 +6,11 @@ import "github.com/urbd/urbd/internal/jsonform"
 // promoter is at work.
 type Note struct {
 	IsReady bool `json:"ready,omitempty"` // The node would take the service over.
-	// Objection says why it is not ready, if an administrator has to see to that.
-	Objection string `json:"objection,omitempty"`
-	HasFailed bool   `json:"failed,omitempty"` // The service has failed there lately.
-	// Stays are the newest of its history.
-	Stays []Stay `json:"stays,omitempty"`
+	// WhyNotReady says why it is not ready, if an administrator has to see to that.
+	WhyNotReady string `json:"objection,omitempty"`
+	HasFailed   bool   `json:"failed,omitempty"` // The service has failed there lately.
+	// Tenures are the newest of its history.
+	Tenures []Tenure `json:"stays,omitempty"`
 }
 
 // ParseNote decodes genl.ConnectionFacts.ServiceNote. It returns nil for a peer that has sent no note.
@@ -34,12 +34,12 @@ func (n Note) Encode(limit int) string {
 			panic(err)
 		case len(text) <= limit:
 			return string(text)
-		case len(n.Stays) > 1:
-			n.Stays = n.Stays[1:]
-		case n.Objection != "":
-			n.Objection = n.Objection[:len(n.Objection)/2]
+		case len(n.Tenures) > 1:
+			n.Tenures = n.Tenures[1:]
+		case n.WhyNotReady != "":
+			n.WhyNotReady = n.WhyNotReady[:len(n.WhyNotReady)/2]
 		default:
-			n.Stays = nil
+			n.Tenures = nil
 		}
 	}
 }

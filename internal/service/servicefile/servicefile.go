@@ -16,18 +16,18 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
 // Dir has the files of the services, and RunDir has a folder for each promoter. Only tests change them.
 var (
 	Dir    = folders.Etc
-	RunDir = kept.Promoter.Folder(folders.Run)
+	RunDir = statefile.Promoter.Folder(folders.Run)
 )
 
 // Path returns where the service of a resource is defined.
-func Path(resource string) string { return kept.Service.Path(Dir, resource) }
+func Path(resource string) string { return statefile.Service.Path(Dir, resource) }
 
 // Exists reports whether the resource has a service on this node. A file that cannot be looked at counts as one.
 func Exists(resource string) bool {
@@ -37,7 +37,7 @@ func Exists(resource string) bool {
 
 // Resources returns the names of the resources that have a service on this node.
 func Resources() (names []string) {
-	for _, f := range kept.Service.Find(Dir, "") {
+	for _, f := range statefile.Service.Find(Dir, "") {
 		names = append(names, f.Resource)
 	}
 	return names

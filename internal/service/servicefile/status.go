@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -41,8 +41,8 @@ type Status struct {
 	Phase Phase         `json:"phase"`
 
 	LacksAddress bool   `json:"lacks-address,omitempty"` // The service runs, and does not have its addresses at the moment.
-	Obstacle     string `json:"obstacle,omitempty"`      // Why this node would not start the service.
-	Objection    string `json:"objection,omitempty"`     // What a set-up of the service would be refused for on this node now.
+	Blocker      string `json:"obstacle,omitempty"`      // Why this node would not start the service.
+	FailedChecks string `json:"objection,omitempty"`     // What a set-up of the service would be refused for on this node now.
 	Stuck        string `json:"stuck,omitempty"`         // Why the stop does not end, once it has taken too long.
 
 	Unfenced        string `json:"unfenced,omitempty"`         // Which units may run on several nodes, and what to do.
@@ -56,18 +56,18 @@ type Status struct {
 	Log string `json:"-"`
 }
 
-// A promoter writes its status after each change, and once in each StatusPeriod. It counts as dead after statusLifetime.
+// A promoter writes its status after each change, and once in each StatusPeriod. It counts as dead after statusTTL.
 const (
-	StatusPeriod   = 5 * time.Second
-	statusLifetime = 10 * time.Second
+	StatusPeriod = 5 * time.Second
+	statusTTL    = 10 * time.Second
 )
 
 // IsFresh reports whether the promoter that has written s is still at work. s may be nil.
-func (s *Status) IsFresh() bool { return s != nil && Now()-s.At < statusLifetime }
+func (s *Status) IsFresh() bool { return s != nil && Now()-s.At < statusTTL }
 
 // RunPath returns the path of a file in the folder of a resource's promoter.
 func RunPath(resource, name string) string {
-	return filepath.Join(kept.Promoter.In(RunDir, resource), name)
+	return filepath.Join(statefile.Promoter.In(RunDir, resource), name)
 }
 
 var runFile = stored.Kind{IsIndented: true, Next: "Remove it. It is written again when it is needed"}
@@ -89,9 +89,9 @@ func ReadStatus(resource string) *Status {
 	return s
 }
 
-// Look returns the service of a resource, and the status of its promoter if that is at work. The error is that of Read.
+// Load returns the service of a resource, and the status of its promoter if that is at work. The error is that of Read.
 // A user who may not read the file gets a service without parts, in the mode that the promoter tells.
-func Look(resource string) (*Service, *Status, error) {
+func Load(resource string) (*Service, *Status, error) {
 	service, err := Read(resource)
 	status := ReadStatus(resource)
 	if _, hidden := os.Lstat(Path(resource)); hidden == nil && errors.Is(err, os.ErrPermission) {

@@ -19,7 +19,7 @@ import (
 func Damage[T any](t *testing.T, path string, read func() (T, error)) {
 	t.Helper()
 	OneByte(t, path, read)
-	Intruders(t, path, read)
+	ForeignFiles(t, path, read)
 }
 
 // OneByte changes one byte of the file at path, again and again: each byte once by a bit, and then bytes and values
@@ -37,8 +37,8 @@ func OneByte[T any](t *testing.T, path string, read func() (T, error)) {
 	try := func(t rapid.TB, at int, flipped byte) {
 		_, errChange := file.WriteAt([]byte{whole[at] ^ flipped}, int64(at))
 		got, err := read()
-		_, errMend := file.WriteAt(whole[at:at+1], int64(at))
-		if err := errors.Join(errChange, errMend); err != nil {
+		_, errRestore := file.WriteAt(whole[at:at+1], int64(at))
+		if err := errors.Join(errChange, errRestore); err != nil {
 			t.Fatal(err)
 		}
 		if err == nil && !reflect.DeepEqual(got, right) || err != nil && !isRefusalOf(path, err) {
@@ -59,7 +59,7 @@ func isRefusalOf(path string, err error) bool {
 
 // ForeignFiles replaces the file at path with things that urbd has not written. read has to refuse each by name. The
 // file is whole again afterwards.
-func Intruders[T any](t *testing.T, path string, read func() (T, error)) {
+func ForeignFiles[T any](t *testing.T, path string, read func() (T, error)) {
 	t.Helper()
 	whole, err := os.ReadFile(path)
 	if err != nil {

@@ -50,7 +50,7 @@ func median(all []float64) float64 {
 // startBackup returns when a first backup has its view.
 func startBackup(b *testing.B, n *native.Node, folder string) *lab.Proc {
 	p := n.Start("backup", "urbdadm", "backup", r0, folder)
-	lab.Eventually(b, patience, "the backup has its view", func() error {
+	lab.Eventually(b, timeout, "the backup has its view", func() error {
 		files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.Pid()))
 		for _, f := range files {
 			if to, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.Pid(), f.Name())); to == n.Disk(0).Path {
@@ -87,7 +87,7 @@ func BenchmarkViewBesideWrites(b *testing.B) {
 			atFirst := randomWrites(b, volume, depth, after(time.Second))
 			later := randomWrites(b, volume, depth, func() bool { return !backup.Running() })
 			took := time.Since(began).Seconds()
-			backup.Done(patience)
+			backup.Done(timeout)
 			check(b, os.RemoveAll(folder))
 			syscall.Sync()
 			without := (before + randomWrites(b, volume, depth, after(2*time.Second))) / 2
@@ -115,7 +115,7 @@ func BenchmarkViewOnASlowDisk(b *testing.B) {
 	alone := randomWrites(b, volume, 1, after(4*time.Second))
 	backup, began := startBackup(b, c.Nodes[1], folder), time.Now()
 	beside := randomWrites(b, volume, 1, func() bool { return !backup.Running() })
-	backup.Done(patience)
+	backup.Done(timeout)
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(time.Since(began).Seconds(), "s-first")
 	alone = max(alone, randomWrites(b, volume, 1, after(4*time.Second))) // A busy machine must not flatter the share.
@@ -136,7 +136,7 @@ func BenchmarkViewOnASlowDisk(b *testing.B) {
 	writeLightly(after(period))
 	backup, began = c.Nodes[1].Start("backup", "urbdadm", "backup", r0, folder), time.Now()
 	writeLightly(func() bool { return !backup.Running() })
-	backup.Done(patience)
+	backup.Done(timeout)
 	took := time.Since(began)
 	b.ReportMetric(period.Seconds()/took.Seconds(), "read-per-changed")
 	if took > period {

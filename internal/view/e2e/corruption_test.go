@@ -14,14 +14,14 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-func TestViewNeverShowsRot(t *testing.T) {
+func TestViewNeverShowsCorruption(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, Checksums: true, Dual: true, More: "options { auto-promote no; }"})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
 	volume := promote(t, c, 0)
 	write(t, volume, 0, 1, 2*mib)
 	v := openView(t, beta, view.Options{})
 
-	beta.Rot(0, 10*block+5, 12*block, 13*block)
+	beta.Corrupt(0, 10*block+5, 12*block, 13*block)
 	shows(t, v, 10*block+1, 1, 100)
 	shows(t, v, 0, 1, mib)
 	awaitBlocks(t, beta, 1, 10*block, 12*block, 13*block)
@@ -41,7 +41,7 @@ func TestViewNeverShowsRot(t *testing.T) {
 	shows(t, v, mib, 1, mib)
 	awaitBlocks(t, beta, 1, mib, mib+31*block)
 
-	beta.Rot(0, 20*block)
+	beta.Corrupt(0, 20*block)
 	write(t, volume, 20*block, 2, 2*block)
 	if _, err := v.Volumes()[0].ReadAt(make([]byte, block), 20*block); !errors.Is(err, view.ErrOverwritten) {
 		t.Fatalf("a corrupt block that was overwritten gives %v", err)
@@ -66,10 +66,10 @@ func TestViewNeverShowsRot(t *testing.T) {
 	// Nobody repairs a block while no node is Primary.
 	check(t, volume.Close())
 	secondary(t, alpha)
-	beta.Rot(0, mib+100*block)
+	beta.Corrupt(0, mib+100*block)
 	shows(t, openView(t, beta, view.Options{}), mib, 1, mib)
 
-	alpha.Rot(0, mib+100*block+1)
+	alpha.Corrupt(0, mib+100*block+1)
 	out := beta.Fails("urbdadm", "view", r0, "--", "sh", "-c", `nbdcopy "$URBD_VIEW" - >/dev/null; true`)
 	if out.Status != 125 || !strings.Contains(out.Stderr, "--copy-out 1458176 ") {
 		t.Fatalf("a view of a block without a good copy: %+v", out)
@@ -96,7 +96,7 @@ func punchHole(t *testing.T, n *native.Node, offset int64, length int) {
 // awaitBlocks waits until some blocks of a lower disk are filled with a byte.
 func awaitBlocks(t *testing.T, n *native.Node, with byte, offsets ...int64) {
 	t.Helper()
-	lab.Eventually(t, patience, "the repairs", func() error {
+	lab.Eventually(t, timeout, "the repairs", func() error {
 		for _, at := range offsets {
 			if !bytes.Equal(n.BlockOnDisk(0, at), filled(with, block)) {
 				return fmt.Errorf("%s has a wrong block at offset %d", n.Name, at)
@@ -109,5 +109,5 @@ func awaitBlocks(t *testing.T, n *native.Node, with byte, offsets ...int64) {
 // secondary demotes a node as soon as it has noticed that its clients are gone.
 func secondary(t *testing.T, n *native.Node) {
 	t.Helper()
-	lab.Eventually(t, patience, "a demotion", func() error { _, err := n.Try("urbdadm", "secondary", r0); return err })
+	lab.Eventually(t, timeout, "a demotion", func() error { _, err := n.Try("urbdadm", "secondary", r0); return err })
 }

@@ -18,7 +18,7 @@ const (
 	block    = 4096
 	mib      = 1 << 20
 	majority = "options { quorum majority; on-no-quorum io-error; auto-promote no; }"
-	patience = time.Minute
+	timeout  = time.Minute
 )
 
 var threeNodes = []string{"alpha", "beta", "gamma"}
@@ -77,7 +77,7 @@ func fails(t testing.TB, v view.View, why string) {
 	t.Helper()
 	select {
 	case <-v.Broken():
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatalf("the view has not failed: %s", why)
 	}
 	if _, err := v.Volumes()[0].ReadAt(make([]byte, block), 0); !errors.Is(err, view.ErrBroken) || !strings.Contains(err.Error(), why) {

@@ -71,7 +71,7 @@ func (w *world) crash(i int) {
 }
 
 func (w *world) promote(i int) {
-	lab.Eventually(w.t, patience, "a promotion", func() error { _, err := w.Nodes[i].Try("urbdadm", "primary", r0); return err })
+	lab.Eventually(w.t, timeout, "a promotion", func() error { _, err := w.Nodes[i].Try("urbdadm", "primary", r0); return err })
 	w.primary = i
 	w.load.aimAt(w.Cluster, i)
 }
@@ -88,7 +88,7 @@ func (w *world) failOver() {
 
 func (w *world) demote() {
 	w.load.stop()
-	lab.Eventually(w.t, patience, "a demotion", func() error { _, err := w.Nodes[w.primary].Try("urbdadm", "secondary", r0); return err })
+	lab.Eventually(w.t, timeout, "a demotion", func() error { _, err := w.Nodes[w.primary].Try("urbdadm", "secondary", r0); return err })
 }
 
 func (w *world) switchOver() {
@@ -102,7 +102,7 @@ func (w *world) resize() {
 	w.demote()
 	w.sizeMB = map[int]int{16: 10, 10: 14, 14: 10}[w.sizeMB]
 	for v := range volumes {
-		lab.Eventually(w.t, patience, "a resize", func() error {
+		lab.Eventually(w.t, timeout, "a resize", func() error {
 			_, err := w.Nodes[w.primary].Try("urbdsetup", "resize", strconv.Itoa(native.Minor(w.primary, v)), fmt.Sprintf("--size=%dM", w.sizeMB))
 			return err
 		})
@@ -123,7 +123,7 @@ func (w *world) round(tr trouble) {
 	after := w.load.progress()
 	judged := make(chan error, 1)
 	stop := make(chan struct{})
-	go func() { judged <- judgeView(v, before, after, stop) }()
+	go func() { judged <- evaluateView(v, before, after, stop) }()
 	backedUp := make(chan struct{})
 	kills := []time.Duration{time.Duration(w.dice.IntN(150)) * time.Millisecond, time.Duration(w.dice.IntN(150)) * time.Millisecond}
 	go func() {
@@ -147,8 +147,8 @@ func (w *world) round(tr trouble) {
 
 	// Now that all is well, a backup has to succeed.
 	before = w.load.progress()
-	lab.Eventually(t, patience, "a backup", func() error {
-		out, err := w.Nodes[victim].Exec(patience, "", "bash", "-c", w.backupCommand())
+	lab.Eventually(t, timeout, "a backup", func() error {
+		out, err := w.Nodes[victim].Exec(timeout, "", "bash", "-c", w.backupCommand())
 		if out.Status == exitBusy { // The receiver of a killed sender may still have the folder.
 			return errors.New(out.Stderr)
 		}
@@ -157,7 +157,7 @@ func (w *world) round(tr trouble) {
 		}
 		return nil
 	})
-	newest, err := w.judgeStates()
+	newest, err := w.evaluateBackups()
 	check(t, err)
 	check(t, newest.checkMadeBetween(before, w.load.progress()))
 }
@@ -165,7 +165,7 @@ func (w *world) round(tr trouble) {
 // awaitSteps waits until each lane has made some more steps.
 func (w *world) awaitSteps(n int64) {
 	from := w.load.progress()
-	lab.Eventually(w.t, patience, "the load goes on", func() error {
+	lab.Eventually(w.t, timeout, "the load goes on", func() error {
 		for lane, now := range w.load.progress() {
 			if now < from[lane]+n {
 				return fmt.Errorf("lane %d is at step %d", lane, now)
@@ -175,9 +175,9 @@ func (w *world) awaitSteps(n int64) {
 	})
 }
 
-// judgeView reads a view again and again, and once more after stop is closed. It has to show the same steps each time:
+// evaluateView reads a view again and again, and once more after stop is closed. It has to show the same steps each time:
 // those that were answered before it was opened, and none that was begun afterwards.
-func judgeView(v view.View, before, after [lanes]int64, stop <-chan struct{}) error {
+func evaluateView(v view.View, before, after [lanes]int64, stop <-chan struct{}) error {
 	image := [volumes][]byte{view.Buffer(loadedSize), view.Buffer(loadedSize)}
 	var first prefix
 	for isLast := false; !isLast; {

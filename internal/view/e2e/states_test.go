@@ -58,9 +58,9 @@ func (w *world) backupCommand() string {
 
 var stateName = regexp.MustCompile(`^\d{4}-.*Z-(\d+)$`)
 
-// judgeStates checks that each backup shows a prefix, always the same one, and no shorter one than the backup before it. It
+// evaluateBackups checks that each backup shows a prefix, always the same one, and no shorter one than the backup before it. It
 // returns that of the newest state.
-func (w *world) judgeStates() (newest prefix, err error) {
+func (w *world) evaluateBackups() (newest prefix, err error) {
 	entries, err := os.ReadDir(w.folder)
 	if err != nil {
 		return newest, err

@@ -76,7 +76,7 @@ func TestViewFailsAndTheVolumeGoesOn(t *testing.T) {
 			}()
 			written := make(chan error)
 			go func() { written <- volume.Do(native.Write, 0, 0, filled(3, block)) }()
-			lab.Eventually(t, patience, "the write is held", func() error {
+			lab.Eventually(t, timeout, "the write is held", func() error {
 				if said := beta.Run("urbdsetup", "status", r0, "--statistics", "--verbose"); !strings.Contains(said, "unacked:1") {
 					return errors.New(said)
 				}
@@ -203,24 +203,24 @@ func TestOnceRefusesWhatItHasNotKept(t *testing.T) {
 	}
 }
 
-func TestLineageOrdersTheNodes(t *testing.T) {
+func TestGenerationsOrderTheNodes(t *testing.T) {
 	for _, o := range []native.Options{{}, {Nodes: threeNodes, More: majority}} {
 		t.Run(strings.Join(o.Nodes, "-"), func(t *testing.T) {
 			c := native.New(t, o)
-			lineage := func(i int) view.Lineage {
+			generations := func(i int) view.Generations {
 				v := openView(t, c.Nodes[i], view.Options{})
 				defer v.Close()
-				return v.Volumes()[0].Lineage()
+				return v.Volumes()[0].Generations()
 			}
-			var all []view.Lineage
+			var all []view.Generations
 			for round := range 4 {
 				i := round % 2
 				volume := promote(t, c, i)
 				write(t, volume, 0, 1, block)
-				all = append(all, lineage(1-i))
+				all = append(all, generations(1-i))
 				c.Nodes[1-i].Run("urbdadm", "down", r0)
 				write(t, volume, 0, 2, block)
-				if now, before := lineage(i), all[round]; now.To(before) != view.Follows || before.To(now) != view.Precedes {
+				if now, before := generations(i), all[round]; now.To(before) != view.Follows || before.To(now) != view.Precedes {
 					t.Fatalf("round %d: %x is not after %x", round, now, before)
 				}
 				c.Nodes[1-i].Run("urbdadm", "up", r0)
@@ -228,10 +228,10 @@ func TestLineageOrdersTheNodes(t *testing.T) {
 				c.InSync()
 				c.Nodes[i].Run("urbdadm", "secondary", r0)
 			}
-			if now := lineage(1); now.To(all[0]) != view.Follows {
+			if now := generations(1); now.To(all[0]) != view.Follows {
 				t.Errorf("on one disk, %x does not follow %x", now, all[0])
 			}
-			if now := lineage(0); now.To(all[0]) != view.Follows && len(c.Nodes) > 2 {
+			if now := generations(0); now.To(all[0]) != view.Follows && len(c.Nodes) > 2 {
 				t.Errorf("in a cluster, %x does not follow %x", now, all[0])
 			}
 		})

@@ -4,7 +4,7 @@
 //	Request            ---------------->
 //	                   <----------------  for each volume one byte, with a descriptor of its disk; then the byte 0
 //	                   <----------------  Answer, and the changes of each volume that HasChanges
-//	Frames: Sync, Check, Release  <--->   Frames: Old, OldZeroes, OldSums, Synced, Broken
+//	Frames: Sync, Check, Release  <--->   Frames: Old, OldZeroes, OldChecksums, Synced, Broken
 //
 // The view ends with the connection. Both ends are on one machine, but may be one release apart.
 package protocol
@@ -50,7 +50,7 @@ type Request struct {
 
 	// Unreadable asks for the repair of a range instead of a view. The Answer has a Refusal unless the range is
 	// repaired.
-	Unreadable *Place `json:"Unreadable"`
+	Unreadable *Range `json:"Unreadable"`
 
 	// Wanted asks for no view, but for a block from any good disk. The Answer has a Refusal if none can read it, and
 	// no Data if none has that content.
@@ -64,20 +64,20 @@ type Request struct {
 
 // Block names a block of a volume, and the checksum of its content where that matters.
 type Block struct {
-	Volume int    `json:"Volume"`
-	Offset int64  `json:"Offset"`
-	Sum    uint32 `json:"Sum"`
+	Volume   int    `json:"Volume"`
+	Offset   int64  `json:"Offset"`
+	Checksum uint32 `json:"Sum"`
 }
 
-// Place is a range of a volume, in bytes.
-type Place struct {
+// Range is a range of a volume, in bytes.
+type Range struct {
 	Volume int   `json:"Volume"`
 	Offset int64 `json:"Offset"`
 	Length int64 `json:"Length"`
 }
 
 // RepairTimeout is how long the daemon waits for a repair. Each read of a bad sector may take many seconds.
-const MendPatience = 5 * time.Minute
+const RepairTimeout = 5 * time.Minute
 
 // Answer describes the view, or has only a Refusal.
 type Answer struct {
@@ -87,7 +87,7 @@ type Answer struct {
 	Mark      string        `json:"Mark"`
 	HasQuorum bool          `json:"HasQuorum"`
 	Volumes   []Volume      `json:"Volumes"`
-	Doubted   []Place       `json:"Doubted"`
+	Disputed  []Range       `json:"Doubted"`
 	Data      []byte        `json:"Data"`
 	Copies    []Copy        `json:"Copies"`
 }
@@ -96,23 +96,23 @@ type Answer struct {
 type Copy struct {
 	Node         string `json:"Node"`
 	IsLocal      bool   `json:"IsLocal"`
-	IsRotten     bool   `json:"IsRotten"`     // It does not match its checksum.
+	IsCorrupt    bool   `json:"IsRotten"`     // It does not match its checksum.
 	IsUnreadable bool   `json:"IsUnreadable"` // The disk cannot read some of its sectors. Data has zeroes for those.
 	Data         []byte `json:"Data"`
 }
 
 // IsGood reports whether an application could be given the copy.
-func (c Copy) IsGood() bool { return !c.IsRotten && !c.IsUnreadable }
+func (c Copy) IsGood() bool { return !c.IsCorrupt && !c.IsUnreadable }
 
 // Volume is a volume in an Answer.
 type Volume struct {
-	Number     int      `json:"Number"`
-	Size       int64    `json:"Size"`
-	HasChanges bool     `json:"HasChanges"`
-	HasSums    bool     `json:"HasSums"` // Its disk stores checksums.
-	Current    uint64   `json:"Current"`
-	Disk       uint64   `json:"Disk"`
-	Ancestors  []uint64 `json:"Ancestors"`
+	Number       int      `json:"Number"`
+	Size         int64    `json:"Size"`
+	HasChanges   bool     `json:"HasChanges"`
+	HasChecksums bool     `json:"HasSums"` // Its disk stores checksums.
+	Current      uint64   `json:"Current"`
+	Disk         uint64   `json:"Disk"`
+	Ancestors    []uint64 `json:"Ancestors"`
 }
 
 // SendRequest writes a request with the level of this program.
@@ -169,16 +169,16 @@ const (
 	// Check is a Sync that also asks for the checksums of the whole blocks in the Length bytes at Offset of Volume. Its Synced
 	// is followed by Length bytes of Checksums. A block that has been written since the instant has none.
 	Check
-	// OldSums comes before an Old or OldZeroes of which some block has failed its checksum. Length bytes of Checksums follow,
+	// OldChecksums comes before an Old or OldZeroes of which some block has failed its checksum. Length bytes of Checksums follow,
 	// in which only such blocks have one.
-	OldSums
+	OldChecksums
 )
 
-// Sums has the checksums of consecutive blocks, as package checksum stores them. Unknown ones may be left out at the end.
-type Sums []byte
+// Checksums has the checksums of consecutive blocks, as package checksum stores them. Unknown ones may be left out at the end.
+type Checksums []byte
 
 // Of returns the checksum of the block with an index.
-func (s Sums) Of(index int64) checksum.Sum {
+func (s Checksums) Of(index int64) checksum.Sum {
 	if index >= s.Len() {
 		return checksum.Unknown
 	}
@@ -186,10 +186,10 @@ func (s Sums) Of(index int64) checksum.Sum {
 }
 
 // Len returns the number of blocks that are not left out.
-func (s Sums) Len() int64 { return int64(len(s) / checksum.SumBytes) }
+func (s Checksums) Len() int64 { return int64(len(s) / checksum.SumBytes) }
 
 // Trimmed leaves out what may be left out.
-func (s Sums) Trimmed() Sums {
+func (s Checksums) Trimmed() Checksums {
 	for s.Len() > 0 && s.Of(s.Len()-1) == checksum.Unknown {
 		s = s[:len(s)-checksum.SumBytes]
 	}

@@ -59,7 +59,7 @@ func (c command) view() int {
 
 // viewState runs the command on a backup. That needs neither a daemon nor root.
 func (c command) viewState() int {
-	place, err := backup.FindPlace(c.First("from"))
+	place, err := backup.FindDestination(c.First("from"))
 	if err == nil {
 		place, err = place.WithKeys(c.KeyFiles())
 	}

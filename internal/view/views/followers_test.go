@@ -34,8 +34,8 @@ func TestChangesAreExactOrUnknown(t *testing.T) {
 			"lose track": func(*rapid.T) { recent, lostAt = nil, views },
 			"upgrade": func(t *rapid.T) {
 				if recent != nil {
-					h := Handing{Disk: 7, Size: recent.Size()}
-					err := fs.Bequeath(path, h, recent)
+					h := HandoverKey{Disk: 7, Size: recent.Size()}
+					err := fs.WriteHandover(path, h, recent)
 					if err == nil {
 						fs, recent, err = inherit(path, h)
 					}
@@ -65,31 +65,31 @@ func TestChangesAreExactOrUnknown(t *testing.T) {
 	})
 }
 
-func inherit(path string, h Handing) (Followers, *grains.Set, error) {
+func inherit(path string, h HandoverKey) (Followers, *grains.Set, error) {
 	b, err := Claim(path)
 	if err != nil {
 		return Followers{}, nil, err
 	}
 	defer b.Close()
-	return b.Inherit(h)
+	return b.Load(h)
 }
 
-func TestDoubtfulBequestIsRefused(t *testing.T) {
-	path, good := filepath.Join(t.TempDir(), "changes"), Handing{Disk: 7, Size: 1 << 30, At: time.Hour}
-	for name, spoil := range map[string]func(*Handing) error{
-		"another disk": func(h *Handing) error { h.Disk++; return nil },
-		"another size": func(h *Handing) error { h.Size /= 2; return nil },
-		"too old":      func(h *Handing) error { h.At += time.Minute; return nil },
-		"cut short":    func(*Handing) error { return os.Truncate(path, 9000) },
-		"a changed bit": func(*Handing) error {
+func TestSuspectHandoverIsRefused(t *testing.T) {
+	path, good := filepath.Join(t.TempDir(), "changes"), HandoverKey{Disk: 7, Size: 1 << 30, At: time.Hour}
+	for name, spoil := range map[string]func(*HandoverKey) error{
+		"another disk": func(h *HandoverKey) error { h.Disk++; return nil },
+		"another size": func(h *HandoverKey) error { h.Size /= 2; return nil },
+		"too old":      func(h *HandoverKey) error { h.At += time.Minute; return nil },
+		"cut short":    func(*HandoverKey) error { return os.Truncate(path, 9000) },
+		"a changed bit": func(*HandoverKey) error {
 			file, err := os.ReadFile(path)
 			file[9000] ^= 1
 			return errors.Join(err, os.WriteFile(path, file, 0o600))
 		},
-		"used before": func(h *Handing) error { _, _, err := inherit(path, *h); return err },
+		"used before": func(h *HandoverKey) error { _, _, err := inherit(path, *h); return err },
 	} {
 		now := good
-		if err := new(Followers).Bequeath(path, good, grains.New(good.Size)); err != nil {
+		if err := new(Followers).WriteHandover(path, good, grains.New(good.Size)); err != nil {
 			t.Fatal(err)
 		}
 		if err := spoil(&now); err != nil {

@@ -18,26 +18,26 @@ import (
 
 // handoverLifetime is how long the file is valid. The disk is not claimed between two daemons, so anybody could write
 // to it.
-const bequestLasts = 30 * time.Second
+const handoverLifetime = 30 * time.Second
 
-var bequestFile = stored.Kind{}
+var handoverFile = stored.Kind{}
 
 // HandoverKey identifies a disk and a time, by which the next daemon decides whether the file is valid.
-type Handing struct {
+type HandoverKey struct {
 	Disk uint64        `json:"Disk"` // Its device UUID.
 	Size int64         `json:"Size"`
 	At   time.Duration `json:"At"` // The time since the boot.
 }
 
-// bequest is the first line of the file. The engine's set follows, then the sets of the followers, and then the
+// handoverHeader is the first line of the file. The engine's set follows, then the sets of the followers, and then the
 // CRC-32 of all that, which a file of 0.4 lacks.
-type bequest struct {
+type handoverHeader struct {
 	Version int `json:"Version"`
-	Handing
+	HandoverKey
 	Followers []storedFollower `json:"Followers"`
 }
 
-const bequestVersion = 1
+const handoverVersion = 1
 
 type storedFollower struct {
 	follower
@@ -45,14 +45,14 @@ type storedFollower struct {
 	HasAfter   bool `json:"HasAfter"`
 }
 
-// Bequeath writes the file. recent is the set of an engine that has ended.
-func (fs *Followers) Bequeath(path string, h Handing, recent *grains.Set) error {
-	head, sets := bequest{Version: bequestVersion, Handing: h}, []*grains.Set{recent}
+// WriteHandover writes the file. recent is the set of an engine that has ended.
+func (fs *Followers) WriteHandover(path string, h HandoverKey, recent *grains.Set) error {
+	head, sets := handoverHeader{Version: handoverVersion, HandoverKey: h}, []*grains.Set{recent}
 	for _, f := range fs.all {
 		head.Followers = append(head.Followers, storedFollower{*f, f.between != nil, f.after != nil})
 		sets = append(sets, f.between, f.after)
 	}
-	file, err := bequestFile.Open(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := handoverFile.Open(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
@@ -71,31 +71,31 @@ func (fs *Followers) Bequeath(path string, h Handing, recent *grains.Set) error 
 }
 
 // A Handover is an open file of WriteHandover. It has been unlinked, so that no later daemon can find it.
-type Bequest struct{ file *os.File }
+type Handover struct{ file *os.File }
 
 // Claim takes the file at path. It has to be called before anything is written to the disk.
-func Claim(path string) (*Bequest, error) {
-	file, err := bequestFile.Open(path, os.O_RDONLY, 0)
+func Claim(path string) (*Handover, error) {
+	file, err := handoverFile.Open(path, os.O_RDONLY, 0)
 	if err != nil {
 		return nil, err
 	}
 	if err := os.Remove(path); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &Bequest{file}, nil
+	return &Handover{file}, nil
 }
 
 // Close frees the file.
-func (b *Bequest) Close() error { return b.file.Close() }
+func (b *Handover) Close() error { return b.file.Close() }
 
-// Inherit returns the followers, and the set that the engine has to go on with.
-func (b *Bequest) Inherit(now Handing) (fs Followers, recent *grains.Set, err error) {
+// Load returns the followers, and the set that the engine has to go on with.
+func (b *Handover) Load(now HandoverKey) (fs Followers, recent *grains.Set, err error) {
 	r := bufio.NewReaderSize(b.file, protocol.MaxMessage)
-	var head bequest
+	var head handoverHeader
 	if err := protocol.Receive(r, &head); err != nil {
 		return Followers{}, nil, err
 	}
-	if age := now.At - head.At; head.Version != bequestVersion || head.Disk != now.Disk || head.Size != now.Size || age < 0 || age > bequestLasts {
+	if age := now.At - head.At; head.Version != handoverVersion || head.Disk != now.Disk || head.Size != now.Size || age < 0 || age > handoverLifetime {
 		return Followers{}, nil, errors.New("they are of another disk or release, or too old")
 	}
 	read := func(isThere bool) (s *grains.Set) {
@@ -111,7 +111,7 @@ func (b *Bequest) Inherit(now Handing) (fs Followers, recent *grains.Set, err er
 		fs.all = append(fs.all, &f.follower)
 	}
 	if err == nil {
-		err = b.checkSum(r)
+		err = b.verifyChecksum(r)
 	}
 	if err != nil {
 		return Followers{}, nil, err
@@ -120,7 +120,7 @@ func (b *Bequest) Inherit(now Handing) (fs Followers, recent *grains.Set, err er
 }
 
 // verifyChecksum verifies the CRC that follows the sets. A lost bit would keep a changed block out of backups.
-func (b *Bequest) checkSum(rest io.Reader) error {
+func (b *Handover) verifyChecksum(rest io.Reader) error {
 	want, err := io.ReadAll(io.LimitReader(rest, crc32.Size+1))
 	if err != nil || len(want) == 0 {
 		return err
@@ -131,7 +131,7 @@ func (b *Bequest) checkSum(rest io.Reader) error {
 		_, err = io.Copy(sum, io.NewSectionReader(b.file, 0, end-crc32.Size))
 	}
 	if err == nil && !bytes.Equal(sum.Sum(nil), want) {
-		err = bequestFile.Refuse(b.file.Name(), errors.New("its checksum is wrong"))
+		err = handoverFile.Refuse(b.file.Name(), errors.New("its checksum is wrong"))
 	}
 	return err
 }

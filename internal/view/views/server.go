@@ -36,8 +36,8 @@ type Opened struct {
 	Changes []*grains.Set
 	Ended   func(why error) // It is told why the view has failed, or nil.
 
-	// Rotten is told of old blocks that have failed their checksums, and must not block.
-	Rotten func(protocol.Place)
+	// Corrupt is told of old blocks that have failed their checksums, and must not block.
+	Corrupt func(protocol.Range)
 }
 
 // Close ends the view.
@@ -55,8 +55,8 @@ func (o *Opened) closeDisks() {
 
 // Daemon is what the socket asks of the daemon.
 type Daemon struct {
-	Open func(protocol.Request) (*Opened, error)
-	Mend func(resource string, unreadable protocol.Place) error
+	Open   func(protocol.Request) (*Opened, error)
+	Repair func(resource string, unreadable protocol.Range) error
 	// Find returns a block from any good disk, or nil if those that can read it have another content.
 	Find func(resource string, wanted protocol.Block) ([]byte, error)
 	// CopiesOf and Accept carry out the requests of those names.
@@ -96,7 +96,7 @@ func serve(c *net.UnixConn, daemon Daemon) {
 	case len(request.Follower) > protocol.MaxName || len(request.Since) > protocol.MaxName:
 		err = fmt.Errorf("the name of a follower or of a view is longer than %d bytes", protocol.MaxName)
 	case request.Unreadable != nil:
-		err = daemon.Mend(request.Resource, *request.Unreadable)
+		err = daemon.Repair(request.Resource, *request.Unreadable)
 	case request.Wanted != nil:
 		answer.Data, err = daemon.Find(request.Resource, *request.Wanted)
 	case request.CopiesOf != nil:
@@ -115,7 +115,7 @@ func serve(c *net.UnixConn, daemon Daemon) {
 		return
 	}
 	if err := o.answer(c); err == nil {
-		syncs := make(chan pendingSums, mostPending)
+		syncs := make(chan pendingChecksums, mostPending)
 		go o.takeFrames(in, syncs)
 		o.Ended(o.send(bufio.NewWriterSize(c, 64<<10), syncs))
 		_ = c.Close()
@@ -144,27 +144,27 @@ func (o *Opened) answer(c *net.UnixConn) error {
 	return err
 }
 
-// pendingSums delivers the checksums for a Sync or a Check. Those of a Check may have to be read from the disk.
-type pendingSums <-chan protocol.Sums
+// pendingChecksums delivers the checksums for a Sync or a Check. Those of a Check may have to be read from the disk.
+type pendingChecksums <-chan protocol.Checksums
 
 // mostPending is how many questions of an owner are worked on at a time.
 const mostPending = 64
 
 // takeFrames reads what the owner says. It closes syncs when the owner has gone.
-func (o *Opened) takeFrames(in *bufio.Reader, syncs chan<- pendingSums) {
+func (o *Opened) takeFrames(in *bufio.Reader, syncs chan<- pendingChecksums) {
 	defer close(syncs)
-	noSums := make(chan protocol.Sums)
-	close(noSums)
+	noChecksums := make(chan protocol.Checksums)
+	close(noChecksums)
 	for {
 		switch f, err := protocol.ReadFrame(in); {
 		case err != nil || int(f.Volume) >= len(o.View.Volumes):
 			return
 		case f.Kind == protocol.Sync:
-			syncs <- noSums
+			syncs <- noChecksums
 		case f.Kind == protocol.Check && o.mayCheck(f):
-			sums := make(chan protocol.Sums, 1)
-			syncs <- sums
-			go func() { sums <- protocol.Sums(o.View.Sums(int(f.Volume), f.Offset, f.Length)).Trimmed() }()
+			checksums := make(chan protocol.Checksums, 1)
+			syncs <- checksums
+			go func() { checksums <- protocol.Checksums(o.View.Checksums(int(f.Volume), f.Offset, f.Length)).Trimmed() }()
 		case f.Kind == protocol.Release:
 			o.View.Volumes[f.Volume].Release(f.Offset)
 		default:
@@ -184,14 +184,14 @@ func (o *Opened) mayCheck(f protocol.Frame) bool {
 const restTime = 4 * time.Millisecond
 
 // send passes old blocks on until the view fails or the owner goes. It returns the reason in the first case.
-func (o *Opened) send(out *bufio.Writer, syncs <-chan pendingSums) error {
+func (o *Opened) send(out *bufio.Writer, syncs <-chan pendingChecksums) error {
 	next, rest := o.View.Old(), time.NewTimer(restTime)
 	defer rest.Stop()
-	var awaited pendingSums
+	var awaited pendingChecksums
 	unflushed := 0              // So many answers wait in out.
 	for questions := syncs; ; { // out keeps its first error, and Flush returns it.
 		var wantsSync bool
-		var sums protocol.Sums
+		var checksums protocol.Checksums
 		var why error
 		select {
 		case old := <-next:
@@ -203,7 +203,7 @@ func (o *Opened) send(out *bufio.Writer, syncs <-chan pendingSums) error {
 			if questions = nil; awaited == nil {
 				return nil
 			}
-		case sums = <-awaited: // A block that has no sum here because it was written has been queued by now.
+		case checksums = <-awaited: // A block that has no sum here because it was written has been queued by now.
 			wantsSync, awaited, questions = true, nil, syncs
 			if len(o.View.Old()) > 0 {
 				why = o.sendOld(out, <-o.View.Old())
@@ -218,8 +218,8 @@ func (o *Opened) send(out *bufio.Writer, syncs <-chan pendingSums) error {
 			return why
 		}
 		if wantsSync {
-			_ = protocol.Frame{Kind: protocol.Synced, Offset: o.View.Busy(), Length: uint32(len(sums))}.Write(out)
-			_, _ = out.Write(sums)
+			_ = protocol.Frame{Kind: protocol.Synced, Offset: o.View.Busy(), Length: uint32(len(checksums))}.Write(out)
+			_, _ = out.Write(checksums)
 			unflushed++
 		}
 		// Old blocks may wait in the buffer, because the owner needs them only with its next Synced. The answers to questions
@@ -242,7 +242,7 @@ const freeEvery = 1 << 20
 func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) error {
 	var sent []engine.OldBlocks
 	for left, unfreed := len(o.View.Old()), 0; ; left-- {
-		o.sendFailedSums(out, old)
+		o.sendFailedChecksums(out, old)
 		f := protocol.Frame{Kind: protocol.Old, Volume: uint16(old.Volume), Length: uint32(len(old.Data)), Offset: old.Offset}
 		data := old.Data
 		if bytes.Equal(data, zeroes[:len(data)]) {
@@ -262,19 +262,19 @@ func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) error {
 	}
 }
 
-// sendFailedSums tells the owner and the daemon which of some old blocks do not match their checksums, if the engine has
+// sendFailedChecksums tells the owner and the daemon which of some old blocks do not match their checksums, if the engine has
 // found that any does not.
-func (o *Opened) sendFailedSums(out *bufio.Writer, old engine.OldBlocks) {
-	if old.Sums == nil {
+func (o *Opened) sendFailedChecksums(out *bufio.Writer, old engine.OldBlocks) {
+	if old.Checksums == nil {
 		return
 	}
-	sums, number := protocol.Sums(old.Sums), o.Answer.Volumes[old.Volume].Number
-	o.Rotten(protocol.Place{Volume: number, Offset: old.Offset, Length: int64(len(old.Data))})
-	for i := range sums.Len() {
-		if sums.Of(i) == checksum.Of(old.Data[i*unit.BlockSize:][:unit.BlockSize]) {
-			clear(sums[i*checksum.SumBytes:][:checksum.SumBytes])
+	checksums, number := protocol.Checksums(old.Checksums), o.Answer.Volumes[old.Volume].Number
+	o.Corrupt(protocol.Range{Volume: number, Offset: old.Offset, Length: int64(len(old.Data))})
+	for i := range checksums.Len() {
+		if checksums.Of(i) == checksum.Of(old.Data[i*unit.BlockSize:][:unit.BlockSize]) {
+			clear(checksums[i*checksum.SumBytes:][:checksum.SumBytes])
 		}
 	}
-	_ = protocol.Frame{Kind: protocol.OldSums, Volume: uint16(old.Volume), Length: uint32(len(sums)), Offset: old.Offset}.Write(out)
-	_, _ = out.Write(sums)
+	_ = protocol.Frame{Kind: protocol.OldChecksums, Volume: uint16(old.Volume), Length: uint32(len(checksums)), Offset: old.Offset}.Write(out)
+	_, _ = out.Write(checksums)
 }

@@ -12,22 +12,22 @@ import (
 
 // Check finds out whether a witness can be reached, knows a token, and would take another resource. It changes nothing.
 func Check(ctx context.Context, address string, t Token) error {
-	return ask(ctx, address, t.NewKeys(0)[0], Hello{Wish: WishCheck})
+	return ask(ctx, address, t.NewKeys(0)[0], Hello{Intent: IntentCheck})
 }
 
 // Remove has a witness forget the resource of a key, with its votes. A server that still has such a key would register
 // the resource again, without a vote.
 func Remove(ctx context.Context, address string, k Key) error {
-	return ask(ctx, address, k, Hello{Wish: WishRemove})
+	return ask(ctx, address, k, Hello{Intent: IntentRemove})
 }
 
 // Bar is Remove for a resource that goes on with other keys. The witness then refuses the old ones.
 func Bar(ctx context.Context, address string, k Key) error {
-	return ask(ctx, address, k, Hello{Wish: WishRemove, Bars: true})
+	return ask(ctx, address, k, Hello{Intent: IntentRemove, Bars: true})
 }
 
 func ask(ctx context.Context, address string, k Key, hello Hello) error {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -35,7 +35,7 @@ func ask(ctx context.Context, address string, k Key, hello Hello) error {
 	}
 	defer c.Close()
 	context.AfterFunc(ctx, func() { _ = c.Close() })
-	secure, err := Introduce(c, k)
+	secure, err := AuthenticateToWitness(c, k)
 	if err == nil {
 		_, err = greet(secure, hello)
 	}

@@ -27,38 +27,38 @@ type Params struct {
 	Path route.Path
 	// Calls has the connections that have come in and begin with CallMagic, which is still unread.
 	Calls <-chan net.Conn
-	// Trouble is told why an attempt has failed. Calls are not reported, because anybody can make them.
-	Trouble func(error)
+	// OnError is told why an attempt has failed. Calls are not reported, because anybody can make them.
+	OnError func(error)
 }
 
 const (
-	// connectPatience lets TCP try three times. A new attempt then does better than TCP's longer pauses.
-	connectPatience = 4 * time.Second
+	// connectTimeout lets TCP try three times. A new attempt then does better than TCP's longer pauses.
+	connectTimeout = 4 * time.Second
 
 	retryAfter        = time.Second
 	retryAfterRefusal = 5 * time.Second
 
-	mostAddresses = 4  // Of one name.
-	mostCalls     = 16 // That have proved nothing yet.
+	maxAddresses = 4  // Of one name.
+	maxCalls     = 16 // That have proved nothing yet.
 )
 
 // A dialer collects connections whose other end has proved the key. It says hello on one at a time, because a witness
 // drops a link for a later one.
 type dialer struct {
 	Params
-	proved chan provedConn
+	proved chan authenticatedConn
 	tasks  sync.WaitGroup
 }
 
-type provedConn struct {
+type authenticatedConn struct {
 	tcp, secure net.Conn
-	outcome     chan<- error // Takes the error of the hello. The receiver of a provedConn closes it.
+	outcome     chan<- error // Takes the error of the hello. The receiver of a authenticatedConn closes it.
 }
 
 // Dial dials the witness and takes its calls, until a link is up or ctx ends. No failure is final, because the witness
 // is not trusted, and because its name may lead to another machine tomorrow.
 func Dial(ctx context.Context, p Params) (*Link, error) {
-	d := &dialer{Params: p, proved: make(chan provedConn)}
+	d := &dialer{Params: p, proved: make(chan authenticatedConn)}
 	defer d.tasks.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -84,14 +84,14 @@ func Dial(ctx context.Context, p Params) (*Link, error) {
 
 func (d *dialer) report(ctx context.Context, err error) {
 	if ctx.Err() == nil {
-		d.Trouble(fmt.Errorf("witness %s: %w", d.Address, err))
+		d.OnError(fmt.Errorf("witness %s: %w", d.Address, err))
 	}
 }
 
 // begin says hello, and starts the link.
-func (d *dialer) begin(ctx context.Context, c provedConn) (*Link, error) {
+func (d *dialer) begin(ctx context.Context, c authenticatedConn) (*Link, error) {
 	defer context.AfterFunc(ctx, func() { _ = c.tcp.Close() })()
-	w, err := greet(c.secure, Hello{Wish: WishLink, Resource: d.Resource})
+	w, err := greet(c.secure, Hello{Intent: IntentLink, Resource: d.Resource})
 	if err != nil {
 		return nil, err
 	}
@@ -102,17 +102,17 @@ func (d *dialer) begin(ctx context.Context, c provedConn) (*Link, error) {
 // If offer fails, it has closed c.
 func (d *dialer) offer(ctx context.Context, c net.Conn, isCall bool, outcome chan<- error) (err error) {
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(Patience)) // It fails only for a closed socket.
+	_ = c.SetDeadline(time.Now().Add(HandshakeTimeout)) // It fails only for a closed socket.
 	if isCall {
 		_, err = io.CopyN(io.Discard, c, int64(len(CallMagic)))
 	}
 	var secure net.Conn
 	if err == nil {
-		secure, err = Introduce(c, d.Key)
+		secure, err = AuthenticateToWitness(c, d.Key)
 	}
 	if stop() && err == nil {
 		select {
-		case d.proved <- provedConn{c, secure, outcome}:
+		case d.proved <- authenticatedConn{c, secure, outcome}:
 			return nil
 		case <-ctx.Done():
 		}
@@ -135,7 +135,7 @@ func (d *dialer) takeCalls(ctx context.Context) {
 		case c := <-d.Calls:
 			from, _, _ := net.SplitHostPort(c.RemoteAddr().String()) // Callers without an address count as one.
 			own, end := context.WithCancel(ctx)
-			if calls = append(calls, call{from, end}); len(calls) > mostCalls {
+			if calls = append(calls, call{from, end}); len(calls) > maxCalls {
 				count, most := map[string]int{}, 0
 				for _, k := range calls {
 					count[k.from]++
@@ -176,14 +176,14 @@ func (d *dialer) keepDialing(ctx context.Context) {
 // connect looks the witness's name up, and returns a connection to the address that answers first.
 func (d *dialer) connect(ctx context.Context) (first net.Conn, err error) {
 	host, port, _ := net.SplitHostPort(d.Address) // ParseAddress has checked it.
-	lookup, end := context.WithTimeout(ctx, 2*Patience)
+	lookup, end := context.WithTimeout(ctx, 2*HandshakeTimeout)
 	defer end()
 	addresses, err := net.DefaultResolver.LookupIPAddr(lookup, host)
 	if err != nil {
 		return nil, err
 	}
-	addresses = addresses[:min(len(addresses), mostAddresses)]
-	ctx, cancel := context.WithTimeout(ctx, connectPatience)
+	addresses = addresses[:min(len(addresses), maxAddresses)]
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conns, errs := make([]net.Conn, len(addresses)), make([]error, len(addresses))
 	var all sync.WaitGroup

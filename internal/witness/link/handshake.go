@@ -23,8 +23,8 @@ const (
 	purpose = "witness link"
 )
 
-// Patience is how long a connection may take from its start to the Welcome. TCP can repeat several packets in that time.
-const Patience = 10 * time.Second
+// HandshakeTimeout is how long a connection may take from its start to the Welcome. TCP can repeat several packets in that time.
+const HandshakeTimeout = 10 * time.Second
 
 // These are the values of the witness's first byte.
 const (
@@ -36,24 +36,24 @@ const (
 var ErrNoWitness = errors.New("the program at that address is no witness")
 
 var (
-	errStranger  = errors.New("the caller is no server of urbd")
-	errOtherKey  = errors.New("the caller does not have the key of the link that it names")
-	errTalkative = errors.New("the other end has sent too much before it has proved anything")
+	errBadMagic         = errors.New("the caller is no server of urbd")
+	errOtherKey         = errors.New("the caller does not have the key of the link that it names")
+	errHandshakeTooLong = errors.New("the other end has sent too much before it has proved anything")
 )
 
-// mostUnproved is how many bytes the other end may send for its proof, which needs less than 1 KiB. crypto/tls alone
+// maxHandshakeBytes is how many bytes the other end may send for its proof, which needs less than 1 KiB. crypto/tls alone
 // would collect hundreds of KiB.
-const mostUnproved = 4 << 10
+const maxHandshakeBytes = 4 << 10
 
-// unproved is a connection whose other end may be anybody.
-type unproved struct {
+// unauthenticated is a connection whose other end may be anybody.
+type unauthenticated struct {
 	net.Conn
 	left          int           // The bytes that may still be read.
 	proved        *bufio.Reader // It is nil until the proof. It takes a record's header and body with one system call.
 	awaitsVerdict bool          // The witness's first byte has not been read.
 }
 
-func (c *unproved) Read(b []byte) (int, error) {
+func (c *unauthenticated) Read(b []byte) (int, error) {
 	if c.proved != nil {
 		return c.proved.Read(b)
 	}
@@ -64,7 +64,7 @@ func (c *unproved) Read(b []byte) (int, error) {
 		}
 	}
 	if c.left == 0 {
-		return 0, errTalkative
+		return 0, errHandshakeTooLong
 	}
 	n, err := c.Conn.Read(b[:min(len(b), c.left)])
 	c.left -= n
@@ -85,8 +85,8 @@ func readVerdict(from io.Reader) error {
 }
 
 // prove does the handshake, and returns the encrypted connection. wrongKey is the error if the other end has another key.
-func (c *unproved) prove(k Key, isWitness bool, wrongKey error) (net.Conn, error) {
-	c.left = mostUnproved
+func (c *unauthenticated) prove(k Key, isWitness bool, wrongKey error) (net.Conn, error) {
+	c.left = maxHandshakeBytes
 	secure, err := ktls.Derive(c, k.secret[:], purpose, isWitness)
 	if err != nil {
 		return nil, err
@@ -103,46 +103,46 @@ func (c *unproved) prove(k Key, isWitness bool, wrongKey error) (net.Conn, error
 	return secure.Conn, nil
 }
 
-// Introduce is the server's end. It returns the encrypted connection to a witness that has the key.
-func Introduce(c net.Conn, k Key) (net.Conn, error) {
+// AuthenticateToWitness is the server's end. It returns the encrypted connection to a witness that has the key.
+func AuthenticateToWitness(c net.Conn, k Key) (net.Conn, error) {
 	if _, err := c.Write(append([]byte(magic), k.bytes()...)); err != nil {
 		return nil, err
 	}
-	return (&unproved{Conn: c, awaitsVerdict: true}).prove(k, false, ErrUnknownToken)
+	return (&unauthenticated{Conn: c, awaitsVerdict: true}).prove(k, false, ErrUnknownToken)
 }
 
-// ReadID begins the witness's end: it reads which link a caller claims. Admit or TurnAway follows.
+// ReadID begins the witness's end: it reads which link a caller claims. Admit or Reject follows.
 func ReadID(c io.Reader) (ID, error) {
 	var b [idLen]byte
 	if _, err := io.ReadFull(c, b[:len(magic)]); err != nil {
 		return ID{}, err
 	}
 	if string(b[:len(magic)]) != magic {
-		return ID{}, errStranger
+		return ID{}, errBadMagic
 	}
 	_, err := io.ReadFull(c, b[:])
 	return idFrom(b[:]), err
 }
 
-// Admit returns the encrypted connection to a caller that has the key.
-func Admit(c net.Conn, k Key) (net.Conn, error) {
+// AuthenticateCaller returns the encrypted connection to a caller that has the key.
+func AuthenticateCaller(c net.Conn, k Key) (net.Conn, error) {
 	if _, err := c.Write([]byte{siteIsKnown}); err != nil {
 		return nil, err
 	}
-	return (&unproved{Conn: c}).prove(k, true, errOtherKey)
+	return (&unauthenticated{Conn: c}).prove(k, true, errOtherKey)
 }
 
-// TurnAway tells a caller that its site is unknown. It waits for the caller to close, because TCP would otherwise reset
+// Reject tells a caller that its site is unknown. It waits for the caller to close, because TCP would otherwise reset
 // the connection, and the answer could be lost.
-func TurnAway(c net.Conn) {
+func Reject(c net.Conn) {
 	if _, err := c.Write([]byte{siteIsUnknown}); err == nil {
-		_, _ = io.CopyN(io.Discard, c, mostUnproved) // However it ends, the caller is gone afterwards.
+		_, _ = io.CopyN(io.Discard, c, maxHandshakeBytes) // However it ends, the caller is gone afterwards.
 	}
 }
 
 // greet sends a Hello, and returns the answer unless that is a refusal.
 func greet(secure net.Conn, hello Hello) (w Welcome, err error) {
-	hello.Greeting = Ours
+	hello.Greeting = OwnGreeting
 	if _, err := secure.Write(MessageFrame(hello)); err != nil {
 		return w, err
 	}

@@ -23,9 +23,9 @@ type Link struct {
 	Data, Control int           // They do not block, are closed on exec, and are the owner's.
 	Release       release.Level // Of the witness.
 
-	provedConn
+	authenticatedConn
 	streams [2]*net.UnixConn // Our ends, by Channel.
-	news    atomic.Pointer[News]
+	status  atomic.Pointer[Status]
 
 	mu        sync.Mutex
 	described []byte // The frame of the newest description.
@@ -38,8 +38,8 @@ const linger = 3 * time.Second
 // stalledAfter ends a link whose witness takes nothing. A write that waits could not notice that the owner has gone.
 const stalledAfter = time.Minute
 
-func start(c provedConn, level release.Level, r *Resource) (_ *Link, err error) {
-	l := &Link{Release: level, provedConn: c, described: MessageFrame(r), changed: make(chan struct{}, 1)}
+func start(c authenticatedConn, level release.Level, r *Resource) (_ *Link, err error) {
+	l := &Link{Release: level, authenticatedConn: c, described: MessageFrame(r), changed: make(chan struct{}, 1)}
 	if l.Data, l.streams[Data], err = socketPair(); err != nil {
 		return nil, err
 	}
@@ -79,8 +79,8 @@ func (l *Link) Describe(r *Resource) {
 	}
 }
 
-// News returns what the witness has told last, or nil.
-func (l *Link) News() *News { return l.news.Load() }
+// Status returns what the witness has told last, or nil.
+func (l *Link) Status() *Status { return l.status.Load() }
 
 // IsLocal reports whether the witness is at an address of this machine. A connection to such an address comes from it too.
 func (l *Link) IsLocal() bool {
@@ -153,8 +153,8 @@ func (l *Link) receive() {
 		}
 		if room = body; c != Message {
 			_, _ = l.streams[c].Write(body) // It fails when the owner has gone, which forward notices.
-		} else if news := new(News); jsonform.Unmarshal(body, news) == nil {
-			l.news.Store(news)
+		} else if status := new(Status); jsonform.Unmarshal(body, status) == nil {
+			l.status.Store(status)
 		}
 	}
 	_, _ = l.streams[Data].CloseWrite(), l.streams[Control].CloseWrite()

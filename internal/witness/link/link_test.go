@@ -105,11 +105,11 @@ func TestServerTellsImpostorsNothing(t *testing.T) {
 		want  error
 	}{
 		"another program": {func(c net.Conn) { io.WriteString(c, "SSH-2.0\r\n") }, ErrNoWitness},
-		"another witness": {func(c net.Conn) { TurnAway(c) }, ErrUnknownToken},
-		"another key":     {func(c net.Conn) { Admit(c, NewToken().NewKeys(0)[0]) }, ErrUnknownToken},
+		"another witness": {func(c net.Conn) { Reject(c) }, ErrUnknownToken},
+		"another key":     {func(c net.Conn) { AuthenticateCaller(c, NewToken().NewKeys(0)[0]) }, ErrUnknownToken},
 		"a long handshake": {func(c net.Conn) {
 			c.Write(append([]byte{siteIsKnown, 22, 3, 3, 0x40, 0}, make([]byte, 0x4000)...))
-		}, errTalkative},
+		}, errHandshakeTooLong},
 	} {
 		address := listen(t, func(conn net.Conn) {
 			ReadID(conn)
@@ -138,7 +138,7 @@ func TestLink(t *testing.T) {
 	address := listen(t, func(c net.Conn) {
 		defer close(heard)
 		ReadID(overheard{c, &wire})
-		secure, err := Admit(overheard{c, &wire}, key)
+		secure, err := AuthenticateCaller(overheard{c, &wire}, key)
 		if err != nil || ReadMessage(secure, new(Hello)) != nil {
 			return
 		}
@@ -147,14 +147,14 @@ func TestLink(t *testing.T) {
 			heard <- fmt.Sprintf("%d %.20s", channel, body)
 		}
 	})
-	calls := make(chan net.Conn, 2*mostCalls)
+	calls := make(chan net.Conn, 2*maxCalls)
 	for range cap(calls) {
 		silent, _ := net.Pipe()
 		calls <- silent
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	l, err := Dial(ctx, Params{Address: address, Key: key, Resource: &Resource{Name: "payroll"}, Calls: calls, Trouble: func(err error) { t.Error(err) }})
+	l, err := Dial(ctx, Params{Address: address, Key: key, Resource: &Resource{Name: "payroll"}, Calls: calls, OnError: func(err error) { t.Error(err) }})
 	if err != nil || l.Release != release.Level06 {
 		t.Fatalf("%+v: %v", l, err)
 	}

@@ -11,14 +11,14 @@ import (
 
 // This file has the messages, which are JSON. A reader passes over keys that it does not know.
 
-// A Wish says why a caller has come.
-type Wish string
+// A Intent says why a caller has come.
+type Intent string
 
 // The wishes.
 const (
-	WishLink   Wish = "link"   // The server wants the witness's vote. That registers a resource which is new.
-	WishCheck  Wish = "check"  // Could the site register another resource?
-	WishRemove Wish = "remove" // The witness is to forget the resource.
+	IntentLink   Intent = "link"   // The server wants the witness's vote. That registers a resource which is new.
+	IntentCheck  Intent = "check"  // Could the site register another resource?
+	IntentRemove Intent = "remove" // The witness is to forget the resource.
 )
 
 // Version is the level of DRBD's protocol that a link carries.
@@ -29,19 +29,19 @@ type Greeting struct {
 	Release release.Level `json:"release,omitempty"`
 }
 
-// Ours is the greeting of this program.
-var Ours = Greeting{Release: release.Current}
+// OwnGreeting is the greeting of this program.
+var OwnGreeting = Greeting{Release: release.Current}
 
 // Hello is a caller's first message.
 type Hello struct {
-	Wish Wish `json:"wish"`
+	Intent Intent `json:"wish"`
 	Greeting
 	Resource *Resource `json:"resource,omitempty"`
-	Bars     bool      `json:"bars,omitempty"` // With WishRemove: no key of the resource is ever to get a link again.
+	Bars     bool      `json:"bars,omitempty"` // With IntentRemove: no key of the resource is ever to get a link again.
 }
 
-// News is what a witness tells on a link after its Welcome, and after each change.
-type News struct {
+// Status is what a witness tells on a link after its Welcome, and after each change.
+type Status struct {
 	Reaches     uint32 `json:"reaches"` // A bit for the node-id of each server that has a link.
 	CannotStore bool   `json:"cannot_store,omitempty"`
 }

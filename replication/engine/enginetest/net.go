@@ -228,7 +228,7 @@ func (l *link) SendIdle(s wire.Stream, p *wire.Packet, payload []byte, cookie ui
 // Idle is engine.Link: every completion of this link counts.
 func (l *link) Idle() uint32 { return 0 }
 
-func (l *link) AwaitBeside() {}
+func (l *link) AwaitOffload() {}
 
 // SendAfter is engine.Link. Packets of this link are never late.
 func (l *link) SendAfter(_ time.Duration, p *wire.Packet) { l.Send(wire.Control, p, nil, 0) }

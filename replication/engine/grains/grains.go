@@ -14,7 +14,7 @@ import (
 const (
 	smallestShift = 12
 	largestShift  = 20
-	mostBits      = 1 << 26
+	maxBits       = 1 << 26
 )
 
 // A Set is not safe for use by several goroutines, unless all of them only read. Offsets and lengths are in bytes.
@@ -27,7 +27,7 @@ type Set struct {
 // New returns the empty set for a volume of the given size.
 func New(size int64) *Set {
 	s := &Set{size: size, shift: smallestShift}
-	for size>>s.shift > mostBits && s.shift < largestShift {
+	for size>>s.shift > maxBits && s.shift < largestShift {
 		s.shift++
 	}
 	s.words = make([]uint64, size>>s.shift/64+1)

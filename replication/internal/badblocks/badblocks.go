@@ -17,7 +17,7 @@ package badblocks
 import (
 	"slices"
 
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -25,48 +25,48 @@ import (
 const Budget = 256
 
 const (
-	day  = 24 * 3600e9
-	rest = 10e9 // For this long a resync does not read a block again that has failed.
+	day        = 24 * 3600e9
+	retryDelay = 10e9 // For this long a resync does not read a block again that has failed.
 )
 
 // List has the bad ranges of one disk. The zero value is an empty list.
 type List struct{ entries []entry }
 
 type entry struct {
-	look.Span
-	failedAt int64
-	isOpen   bool
-	isBlock  bool // A read of one block at most has failed here.
-	isRotten bool // The disk has read the range, but a block has failed its checksum.
+	compare.Span
+	failedAt  int64
+	isOpen    bool
+	isBlock   bool // A read of one block at most has failed here.
+	isCorrupt bool // The disk has read the range, but a block has failed its checksum.
 
-	slow look.Span // The read that took long to fail here. It is empty if there was none.
+	slow compare.Span // The read that took long to fail here. It is empty if there was none.
 }
 
-func (e entry) overlaps(s look.Span) bool { return e.isOpen && e.From < s.End && e.End > s.From }
+func (e entry) overlaps(s compare.Span) bool { return e.isOpen && e.From < s.End && e.End > s.From }
 
-func (e entry) isWithin(s look.Span) bool { return e.isOpen && e.From >= s.From && e.End <= s.End }
+func (e entry) isWithin(s compare.Span) bool { return e.isOpen && e.From >= s.From && e.End <= s.End }
 
-func (e entry) isSlow() bool { return e.isOpen && e.slow != look.Span{} }
+func (e entry) isSlow() bool { return e.isOpen && e.slow != compare.Span{} }
 
 func (e entry) counts(now int64) bool { return e.isOpen || e.isBlock && now-e.failedAt < day }
 
 // Fail records a read that has failed, and reports whether the range is new. A read within an open entry narrows that
 // entry.
-func (l *List) Fail(s look.Span, now int64) (isNew bool) { return l.add(s, false, now) }
+func (l *List) Fail(s compare.Span, now int64) (isNew bool) { return l.add(s, false, now) }
 
 // Mismatch is Fail for a read in which a block has failed its checksum.
-func (l *List) Mismatch(s look.Span, now int64) (isNew bool) { return l.add(s, true, now) }
+func (l *List) Mismatch(s compare.Span, now int64) (isNew bool) { return l.add(s, true, now) }
 
-func (l *List) add(s look.Span, isRotten bool, now int64) (isNew bool) {
+func (l *List) add(s compare.Span, isCorrupt bool, now int64) (isNew bool) {
 	if s.From >= s.End {
 		panic("badblocks: an empty range has failed")
 	}
 	l.entries = slices.DeleteFunc(l.entries, func(e entry) bool { return !e.counts(now) })
-	failed := entry{Span: s, failedAt: now, isOpen: true, isBlock: s.End-s.From <= unit.SectorsPerBit, isRotten: isRotten}
+	failed := entry{Span: s, failedAt: now, isOpen: true, isBlock: s.End-s.From <= unit.SectorsPerBit, isCorrupt: isCorrupt}
 	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.overlaps(s) }); i >= 0 {
 		e := &l.entries[i]
 		if failed.isWithin(e.Span) {
-			if e.slow == s && !isRotten {
+			if e.slow == s && !isCorrupt {
 				failed.slow = s
 			}
 			*e = failed
@@ -87,7 +87,7 @@ func (l *List) add(s look.Span, isRotten bool, now int64) (isNew bool) {
 // entry, or the oldest of all.
 func (l *List) leastNeeded() int {
 	for i := range l.entries {
-		if l.hasLaterTwin(i, func(entry) bool { return true }) {
+		if l.hasLaterInSameExtent(i, func(entry) bool { return true }) {
 			return i
 		}
 	}
@@ -96,15 +96,15 @@ func (l *List) leastNeeded() int {
 
 // hasLaterInSameExtent reports whether entry i is corrupt, and a later corrupt entry in the same extent meets a
 // condition.
-func (l *List) hasLaterTwin(i int, meets func(entry) bool) bool {
+func (l *List) hasLaterInSameExtent(i int, meets func(entry) bool) bool {
 	e := l.entries[i]
-	return e.isRotten && slices.ContainsFunc(l.entries[i+1:], func(later entry) bool {
-		return later.isRotten && unit.ExtentOf(later.From) == unit.ExtentOf(e.From) && meets(later)
+	return e.isCorrupt && slices.ContainsFunc(l.entries[i+1:], func(later entry) bool {
+		return later.isCorrupt && unit.ExtentOf(later.From) == unit.ExtentOf(e.From) && meets(later)
 	})
 }
 
 // FailSlowly is Fail for a read that the disk took long to fail.
-func (l *List) FailSlowly(s look.Span, now int64) (isNew bool) {
+func (l *List) FailSlowly(s compare.Span, now int64) (isNew bool) {
 	isNew = l.Fail(s, now)
 	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.isOpen && e.Span == s }); i >= 0 {
 		l.entries[i].slow = s
@@ -113,18 +113,18 @@ func (l *List) FailSlowly(s look.Span, now int64) (isNew bool) {
 }
 
 // WouldFailSlowly reports whether the range has all of a read that was slow to fail, and has not been read since.
-func (l *List) WouldFailSlowly(s look.Span) bool {
+func (l *List) WouldFailSlowly(s compare.Span) bool {
 	return slices.ContainsFunc(l.entries, func(e entry) bool { return e.isSlow() && s.From <= e.slow.From && e.slow.End <= s.End })
 }
 
 // MayFailSlowly reports whether the range overlaps an open entry that was slow to fail.
-func (l *List) MayFailSlowly(s look.Span) bool {
+func (l *List) MayFailSlowly(s compare.Span) bool {
 	return slices.ContainsFunc(l.entries, func(e entry) bool { return e.isSlow() && e.overlaps(s) })
 }
 
 // Read notes a read that has succeeded, and reports whether that has closed an entry. An entry that is read in parts,
 // from its beginning on, is closed by the last part.
-func (l *List) Read(s look.Span) (hasClosed bool) {
+func (l *List) Read(s compare.Span) (hasClosed bool) {
 	for i, e := range l.entries {
 		if e.isWithin(s) {
 			l.entries[i].isOpen, hasClosed = false, true
@@ -139,7 +139,7 @@ func (l *List) Read(s look.Span) (hasClosed bool) {
 func (l *List) Count(now int64) (n int) {
 	counts := func(e entry) bool { return e.counts(now) }
 	for i, e := range l.entries {
-		if counts(e) && !l.hasLaterTwin(i, counts) {
+		if counts(e) && !l.hasLaterInSameExtent(i, counts) {
 			n++
 		}
 	}
@@ -147,7 +147,7 @@ func (l *List) Count(now int64) (n int) {
 }
 
 // Open returns the ranges that have not been read since they failed.
-func (l *List) Open() (open []look.Span) {
+func (l *List) Open() (open []compare.Span) {
 	for _, e := range l.entries {
 		if e.isOpen {
 			open = append(open, e.Span)
@@ -156,19 +156,19 @@ func (l *List) Open() (open []look.Span) {
 	return open
 }
 
-// Rotten returns those of the open ranges that have failed a checksum.
-func (l *List) Rotten() (rotten []look.Span) {
+// Corrupt returns those of the open ranges that have failed a checksum.
+func (l *List) Corrupt() (corrupt []compare.Span) {
 	for _, e := range l.entries {
-		if e.isOpen && e.isRotten {
-			rotten = append(rotten, e.Span)
+		if e.isOpen && e.isCorrupt {
+			corrupt = append(corrupt, e.Span)
 		}
 	}
-	return rotten
+	return corrupt
 }
 
 // HasJustFailed reports whether the range has a single block that failed a moment ago, so that a read is pointless.
-func (l *List) HasJustFailed(s look.Span, now int64) bool {
+func (l *List) HasJustFailed(s compare.Span, now int64) bool {
 	return slices.ContainsFunc(l.entries, func(e entry) bool {
-		return e.overlaps(s) && e.isBlock && now-e.failedAt < rest
+		return e.overlaps(s) && e.isBlock && now-e.failedAt < retryDelay
 	})
 }

@@ -4,20 +4,20 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 	"github.com/urbd/urbd/replication/unit"
 )
 
-func span(from, end unit.Sector) look.Span { return look.Span{From: from, End: end} }
+func span(from, end unit.Sector) compare.Span { return compare.Span{From: from, End: end} }
 
 func TestAPlaceCountsOnceWhileItIsNarrowedDown(t *testing.T) {
 	var l List
-	for i, s := range []look.Span{span(0, 2048), span(128, 256), span(136, 144), span(0, 2048)} {
+	for i, s := range []compare.Span{span(0, 2048), span(128, 256), span(136, 144), span(0, 2048)} {
 		if isNew := l.Fail(s, 1); isNew != (i == 0) {
 			t.Errorf("%v is new: %v", s, isNew)
 		}
 	}
-	if open := l.Open(); l.Count(1) != 1 || !slices.Equal(open, []look.Span{span(136, 144)}) {
+	if open := l.Open(); l.Count(1) != 1 || !slices.Equal(open, []compare.Span{span(136, 144)}) {
 		t.Errorf("%d places count, and %v are open", l.Count(1), open)
 	}
 }
@@ -33,7 +33,7 @@ func TestAnEntryClosesWhenAllOfItWasRead(t *testing.T) {
 	}
 }
 
-func TestAMendedBlockCountsForADay(t *testing.T) {
+func TestARepairedBlockCountsForADay(t *testing.T) {
 	var l List
 	l.Fail(span(8, 16), 1)
 	l.Read(span(8, 16))
@@ -52,7 +52,7 @@ func TestAFullListKeepsWhatIsOpen(t *testing.T) {
 		l.Fail(span(8*i+8, 8*i+16), 1)
 		l.Read(span(8*i+8, 8*i+16))
 	}
-	if open := l.Open(); l.Count(1) != Budget || !slices.Equal(open, []look.Span{span(0, 8)}) {
+	if open := l.Open(); l.Count(1) != Budget || !slices.Equal(open, []compare.Span{span(0, 8)}) {
 		t.Errorf("%d places count, and %v are open", l.Count(1), open)
 	}
 }
@@ -64,7 +64,7 @@ func TestOnlyASingleBlockRests(t *testing.T) {
 		t.Error("the good blocks of a failed request would not be read")
 	}
 	l.Fail(span(8, 16), 2)
-	if !l.HasJustFailed(span(0, 256), 3) || l.HasJustFailed(span(16, 24), 3) || l.HasJustFailed(span(8, 16), 2+rest) {
+	if !l.HasJustFailed(span(0, 256), 3) || l.HasJustFailed(span(16, 24), 3) || l.HasJustFailed(span(8, 16), 2+retryDelay) {
 		t.Error("the bad block does not rest by itself, and for a while")
 	}
 }
@@ -84,7 +84,7 @@ func TestSlowFailureIsRememberedUntilItsRangeIsRead(t *testing.T) {
 	}
 }
 
-func TestTheRotOfAnExtentIsOnePlace(t *testing.T) {
+func TestTheCorruptionOfAnExtentIsOnePlace(t *testing.T) {
 	var l List
 	l.Fail(span(1<<30, 1<<30+8), 1)
 	for at := unit.Sector(0); at < unit.Extent(3).Sector(); at += 8 {
@@ -92,7 +92,7 @@ func TestTheRotOfAnExtentIsOnePlace(t *testing.T) {
 			l.Read(span(at, at+8))
 		}
 	}
-	if open := l.Open(); l.Count(1) != 4 || open[0].From != 1<<30 || !slices.Equal(l.Rotten(), open[1:]) {
+	if open := l.Open(); l.Count(1) != 4 || open[0].From != 1<<30 || !slices.Equal(l.Corrupt(), open[1:]) {
 		t.Errorf("%d places count, and %v are open", l.Count(1), open)
 	}
 	for e := range unit.Extent(Budget) {

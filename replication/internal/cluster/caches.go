@@ -9,11 +9,11 @@ import (
 
 // Caches describes one change of the disk states, as a node whose volume is in use sees it.
 type Caches struct {
-	Self       nodes.Set
-	GoodBefore nodes.Set // The disks that were UpToDate before the change.
-	GoodNow    nodes.Set // The disks that are UpToDate after it.
-	Kept       nodes.Set // The disks that are known to have lost no cache. The others are suspect.
-	Noted      nodes.Set // The disks that we have lost while they had answered writes that were not stable.
+	Self          nodes.Set
+	GoodBefore    nodes.Set // The disks that were UpToDate before the change.
+	GoodNow       nodes.Set // The disks that are UpToDate after it.
+	Trusted       nodes.Set // The disks that are known to have lost no cache. The others are suspect.
+	LostUnflushed nodes.Set // The disks that we have lost while they had answered writes that were not stable.
 
 	IsPrimary  bool // This is false while a new daemon has not resumed.
 	IsPromoted bool // The change makes this node Primary.
@@ -27,24 +27,24 @@ func (c Caches) LosesWrites() bool {
 	arrived := c.GoodNow &^ c.GoodBefore
 	goesOnWithThem := c.GoodNow != 0 && (arrived == c.GoodNow || c.IsPromoted) // No disk has served applications meanwhile.
 	servedAsTheyAre := arrived&c.Self | c.GoodNow.If(c.IsPromoted)
-	allAreInDoubt := c.GoodNow&c.Kept == 0 && c.Noted != 0
-	return goesOnWithThem && allAreInDoubt || servedAsTheyAre&c.Noted&^c.Kept != 0
+	allAreSuspect := c.GoodNow&c.Trusted == 0 && c.LostUnflushed != 0
+	return goesOnWithThem && allAreSuspect || servedAsTheyAre&c.LostUnflushed&^c.Trusted != 0
 }
 
 // StillUnflushed returns the disks that remain in LostUnflushed (rule LostCache). A disk that arrives was flushed
 // before the connect or the attach, or by a resync. A suspect disk nevertheless remains in the set until a Primary has
 // evaluated it.
-func (c Caches) StillNoted() nodes.Set {
+func (c Caches) StillUnflushed() nodes.Set {
 	arrived := c.GoodNow &^ c.GoodBefore
 	if !c.IsPrimary {
-		arrived &= c.Kept
+		arrived &= c.Trusted
 	}
-	return c.Noted &^ arrived
+	return c.LostUnflushed &^ arrived
 }
 
 // TrustsOwnCache reports whether our own disk ceases to be suspect (rule LostCache).
-func (c Caches) EndsOwnDoubt() bool {
-	return c.GoodNow&c.Self != 0 && (c.IsPrimary || c.StillNoted() == 0)
+func (c Caches) TrustsOwnCache() bool {
+	return c.GoodNow&c.Self != 0 && (c.IsPrimary || c.StillUnflushed() == 0)
 }
 
 // DiskError describes an I/O error of a disk that is in use.

@@ -11,27 +11,27 @@ import (
 func TestCaches(t *testing.T) {
 	self, a, b := nodes.Of(0), nodes.Of(1), nodes.Of(2)
 	for _, c := range []struct {
-		name      string
-		caches    Caches
-		loses     bool
-		noted     nodes.Set
-		endsDoubt bool
+		name           string
+		caches         Caches
+		loses          bool
+		noted          nodes.Set
+		trustsOwnCache bool
 	}{
-		{"the last disk goes", Caches{IsPrimary: true, GoodBefore: a, Noted: a}, false, a, false},
-		{"it is back with its cache", Caches{IsPrimary: true, GoodNow: a, Kept: a, Noted: a}, false, 0, false},
-		{"it is back from a power cut", Caches{IsPrimary: true, GoodNow: a, Noted: a}, true, 0, false},
+		{"the last disk goes", Caches{IsPrimary: true, GoodBefore: a, LostUnflushed: a}, false, a, false},
+		{"it is back with its cache", Caches{IsPrimary: true, GoodNow: a, Trusted: a, LostUnflushed: a}, false, 0, false},
+		{"it is back from a power cut", Caches{IsPrimary: true, GoodNow: a, LostUnflushed: a}, true, 0, false},
 		{"all its writes were stable", Caches{IsPrimary: true, GoodNow: a}, false, 0, false},
-		{"another disk brings its data", Caches{IsPrimary: true, GoodNow: b, Noted: a}, true, a, false},
-		{"another disk has served all the time", Caches{IsPrimary: true, GoodBefore: b, GoodNow: a | b, Noted: a}, false, 0, false},
-		{"our own disk is used as it is", Caches{IsPrimary: true, GoodBefore: a, GoodNow: self | a, Kept: a, Noted: self}, true, 0, true},
-		{"a suspect disk arrives before we resume", Caches{GoodBefore: self, GoodNow: self | a, Kept: self, Noted: a}, false, a, false},
-		{"a disk with its cache does", Caches{GoodBefore: self, GoodNow: self | a, Kept: a, Noted: a}, false, 0, true},
-		{"we resume beside a suspect disk with unflushed writes", Caches{IsPrimary: true, IsPromoted: true, GoodBefore: a | b, GoodNow: a | b, Kept: b, Noted: a}, true, a, false},
+		{"another disk brings its data", Caches{IsPrimary: true, GoodNow: b, LostUnflushed: a}, true, a, false},
+		{"another disk has served all the time", Caches{IsPrimary: true, GoodBefore: b, GoodNow: a | b, LostUnflushed: a}, false, 0, false},
+		{"our own disk is used as it is", Caches{IsPrimary: true, GoodBefore: a, GoodNow: self | a, Trusted: a, LostUnflushed: self}, true, 0, true},
+		{"a suspect disk arrives before we resume", Caches{GoodBefore: self, GoodNow: self | a, Trusted: self, LostUnflushed: a}, false, a, false},
+		{"a disk with its cache does", Caches{GoodBefore: self, GoodNow: self | a, Trusted: a, LostUnflushed: a}, false, 0, true},
+		{"we resume beside a suspect disk with unflushed writes", Caches{IsPrimary: true, IsPromoted: true, GoodBefore: a | b, GoodNow: a | b, Trusted: b, LostUnflushed: a}, true, a, false},
 	} {
 		c.caches.Self = self
-		loses, noted, endsDoubt := c.caches.LosesWrites(), c.caches.StillNoted(), c.caches.EndsOwnDoubt()
-		if loses != c.loses || noted != c.noted || endsDoubt != c.endsDoubt {
-			t.Errorf("%s: loses writes %v, still noted %b, trusts its own cache %v", c.name, loses, noted, endsDoubt)
+		loses, noted, trustsOwnCache := c.caches.LosesWrites(), c.caches.StillUnflushed(), c.caches.TrustsOwnCache()
+		if loses != c.loses || noted != c.noted || trustsOwnCache != c.trustsOwnCache {
+			t.Errorf("%s: loses writes %v, still noted %b, trusts its own cache %v", c.name, loses, noted, trustsOwnCache)
 		}
 	}
 }

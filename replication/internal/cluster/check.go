@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/urbd/urbd/replication/internal/lineage"
+	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -22,7 +22,7 @@ type Volume struct {
 	Announcing  bool // Requests wait until the peers have said whether they follow.
 	Survives    bool // Requests wait until the peers with disks have lost a second Primary too.
 
-	Stage         lineage.Stage
+	Stage         generation.Stage
 	HoldsWrites   bool // No write is answered that some disk lacks.
 	GenerationDue bool // The next write begins a generation.
 	HasProposed   bool // The node has told a second Primary which generation it will begin.
@@ -40,15 +40,15 @@ type Volume struct {
 
 // Member describes a peer that the volume replicates with.
 type Member struct {
-	Node    int
-	Repl    state.Repl
-	Claimed state.Disk // The state that the peer gives its disk.
-	Judged  state.Disk // The state that we give it.
+	Node      int
+	Repl      state.Repl
+	Claimed   state.Disk // The state that the peer gives its disk.
+	Evaluated state.Disk // The state that we give it.
 
-	Leads   bool // The peer is a Primary with data.
-	Strays  bool // The peer has answered our latest status report, and does not follow us.
-	IsShown bool // Its disk has the generation that our applications see.
-	Excused bool // The peer is excluded from DRBD's quorum count.
+	Leads         bool // The peer is a Primary with data.
+	DoesNotFollow bool // The peer has answered our latest status report, and does not follow us.
+	IsShown       bool // Its disk has the generation that our applications see.
+	Excluded      bool // The peer is excluded from DRBD's quorum count.
 }
 
 // Check returns an error if the volume breaks an invariant.
@@ -84,9 +84,9 @@ func (v *Volume) brokenInvariant() string {
 		return "applications see another generation than that of the Primary's good disk (rule AnnounceData)"
 	case v.Primary && (v.Disk == state.Consistent || v.Disk == state.Outdated):
 		return "a Primary has not decided whether its own disk has its data (rule AnnounceData)"
-	case v.Stage != lineage.Idle && !v.HoldsWrites:
+	case v.Stage != generation.Idle && !v.HoldsWrites:
 		return "writes are answered while a generation is being begun (rule NewGeneration)"
-	case v.Stage == lineage.Wanted:
+	case v.Stage == generation.Wanted:
 		return "a generation is wanted, and the peers have not been asked (rule NewGeneration)"
 	case v.Follows && !good:
 		return "a disk follows a Primary, and is not UpToDate (rule OwnDiskState)"
@@ -100,7 +100,7 @@ func (v *Volume) brokenInvariant() string {
 		return "the volume has quorum without a majority of the voters (rule SpareVoters)"
 	case v.Quorate && v.Overtaken:
 		return "a Primary has quorum although a current voter knows newer data (rule CurrentVoters)"
-	case v.HasProposed && v.Stage != lineage.Asking:
+	case v.HasProposed && v.Stage != generation.Asking:
 		return "a generation is proposed, and the peers are not being asked about it (rule DualPrimaryData)"
 	case v.Survives && !v.Announcing:
 		return "requests go on while the loss of a second Primary is not settled (rule DualPrimaryData)"
@@ -109,22 +109,22 @@ func (v *Volume) brokenInvariant() string {
 }
 
 func (v *Volume) brokenToward(m *Member) string {
-	answersWrites := v.Leads && !v.Announcing && v.Stage == lineage.Idle && !v.GenerationDue
-	isLeftOut := m.Judged == state.Consistent || m.Judged == state.Outdated
+	answersWrites := v.Leads && !v.Announcing && v.Stage == generation.Idle && !v.GenerationDue
+	isLeftOut := m.Evaluated == state.Consistent || m.Evaluated == state.Outdated
 	switch {
 	case answersWrites && isLeftOut && m.IsShown:
 		return "a disk of the Primary's generation is left out, and no new generation is due (rule NewGeneration)"
 	case m.Leads && !v.Writers.Has(m.Node):
 		return "a connected Primary does not count as a writer (rule OwnDiskState)"
-	case m.Judged == state.UpToDate && m.Claimed != state.UpToDate:
+	case m.Evaluated == state.UpToDate && m.Claimed != state.UpToDate:
 		return "a disk counts as UpToDate although its own node says otherwise (rule PeerDiskState)"
-	case v.Leads && m.Judged == state.UpToDate && m.Strays:
+	case v.Leads && m.Evaluated == state.UpToDate && m.DoesNotFollow:
 		return "a Primary takes a disk for UpToDate that does not follow it (rule PeerDiskState)"
 	case m.Repl.IsTarget() && m.Repl.Syncing() && v.Disk != state.Inconsistent:
 		return "the target of a resync is not Inconsistent (rule ResyncOffers)"
-	case m.Repl.IsSource() && m.Judged == state.UpToDate:
+	case m.Repl.IsSource() && m.Evaluated == state.UpToDate:
 		return "a disk counts as UpToDate while it is offered a resync or gets one (rule ResyncOffers)"
-	case m.Excused:
+	case m.Excluded:
 		return "a connected node is excluded from the count (rule QuorumCount)"
 	}
 	return ""

@@ -10,34 +10,34 @@ import (
 // CurrentVoter is a node's knowledge of the newest settled generation (rule CurrentVoters). It keeps a quorum with that
 // node from promoting a stale disk. A generation is settled when it is stable on all disks that follow the Primary
 // which began it.
-type Informant struct {
-	Newest *uuid9.Said // That generation with its ancestors, or nil if none is known.
+type CurrentVoter struct {
+	Newest *uuid9.Ancestry // That generation with its ancestors, or nil if none is known.
 }
 
 // IsNewest reports whether gen is the newest settled generation that the current voter knows.
-func (w *Informant) IsNewest(gen uint64) bool {
+func (w *CurrentVoter) IsNewest(gen uint64) bool {
 	return w.Newest != nil && uuid.Same(w.Newest.Current, gen)
 }
 
 // IsSuperseded reports whether gen is an ancestor of the newest settled generation.
-func (w *Informant) IsSuperseded(gen uint64) bool {
-	return w.Newest != nil && !uuid.Same(gen, 0) && w.Newest.Stems(gen)
+func (w *CurrentVoter) IsSuperseded(gen uint64) bool {
+	return w.Newest != nil && !uuid.Same(gen, 0) && w.Newest.DescendsFrom(gen)
 }
 
 // IsSibling reports whether gen is a dead end: it was begun after an ancestor of the newest generation, but the cluster
 // has continued from that ancestor in another generation. The check value of a generation can match one of the many
 // ancestors by chance, so a child of the newest generation never counts as its sibling.
-func (w *Informant) IsSibling(gen uint64) bool {
+func (w *CurrentVoter) IsSibling(gen uint64) bool {
 	return w.Newest != nil && !w.IsNewest(gen) && w.Newest.NamesParentOf(gen) && !w.Newest.IsParentOf(gen)
 }
 
 // ContinuesIn reports whether the given generation is the newest settled one, or descends from it.
-func (w *Informant) ContinuesIn(descent *uuid9.Said) bool {
-	return w.Newest == nil || w.IsNewest(descent.Current) || descent.Stems(w.Newest.Current)
+func (w *CurrentVoter) ContinuesIn(descent *uuid9.Ancestry) bool {
+	return w.Newest == nil || w.IsNewest(descent.Current) || descent.DescendsFrom(w.Newest.Current)
 }
 
 // Forget drops a generation that an administrator or a policy has given up.
-func (w *Informant) Forget(gen uint64) {
+func (w *CurrentVoter) Forget(gen uint64) {
 	if w.IsNewest(gen) {
 		w.Newest = nil
 	}

@@ -7,10 +7,10 @@ import (
 )
 
 // Rule CurrentVoters says what a current voter knows of a generation.
-func TestInformant(t *testing.T) {
+func TestCurrentVoter(t *testing.T) {
 	const parent, unknown = 0x1000, 0x2000
 	newest, sibling := uuid9.Child(parent, 0, 1<<40), uuid9.Child(parent, 31, 2<<40)
-	w := Informant{Newest: (&uuid9.Said{Current: parent}).Then(newest)}
+	w := CurrentVoter{Newest: (&uuid9.Ancestry{Current: parent}).Then(newest)}
 	for _, c := range []struct {
 		name                                         string
 		gen                                          uint64
@@ -22,12 +22,12 @@ func TestInformant(t *testing.T) {
 		{"an unknown generation", unknown, false, false, false, false},
 		{"no generation", 0, false, false, false, false},
 	} {
-		got := [...]bool{w.IsNewest(c.gen), w.IsSuperseded(c.gen), w.IsSibling(c.gen), w.ContinuesIn(&uuid9.Said{Current: c.gen})}
+		got := [...]bool{w.IsNewest(c.gen), w.IsSuperseded(c.gen), w.IsSibling(c.gen), w.ContinuesIn(&uuid9.Ancestry{Current: c.gen})}
 		if want := [...]bool{c.isNewest, c.isSuperseded, c.isSibling, c.continues}; got != want {
 			t.Errorf("%s: %v, want %v", c.name, got, want)
 		}
 	}
-	if away := (Informant{Newest: &uuid9.Said{Current: newest, Bitmaps: [uuid9.Nodes]uint64{2: parent}}}); !away.IsSibling(sibling) {
+	if away := (CurrentVoter{Newest: &uuid9.Ancestry{Current: newest, Bitmaps: [uuid9.Nodes]uint64{2: parent}}}); !away.IsSibling(sibling) {
 		t.Error("the current voter overlooks a parent that is only the bitmap UUID toward an absent node")
 	}
 	if !w.ContinuesIn(w.Newest.Then(unknown)) {
@@ -38,7 +38,7 @@ func TestInformant(t *testing.T) {
 		t.Error("the current voter has forgotten more than it was told to")
 	}
 	w.Forget(newest)
-	if w.IsSuperseded(parent) || !w.ContinuesIn(&uuid9.Said{Current: unknown}) {
+	if w.IsSuperseded(parent) || !w.ContinuesIn(&uuid9.Ancestry{Current: unknown}) {
 		t.Error("the current voter still goes by a generation that was given up")
 	}
 }
@@ -49,7 +49,7 @@ func TestChildIsNoSiblingByChance(t *testing.T) {
 	if !uuid9.IsChild(child, newest, 0) || !uuid9.IsChild(child, ancestor, 7) {
 		t.Fatal("the check value does not fit both generations")
 	}
-	w := Informant{Newest: (&uuid9.Said{Current: ancestor}).Then(newest)}
+	w := CurrentVoter{Newest: (&uuid9.Ancestry{Current: ancestor}).Then(newest)}
 	if w.IsSibling(child) {
 		t.Error("the current voter takes the child for a dead end")
 	}

@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -16,7 +16,7 @@ type Secondary struct {
 
 	LacksShownData bool // The node is about to resume as Primary, and its applications have seen newer data.
 	Superseded     bool // A peer has a newer generation, or knows of one.
-	StaysExcused   bool // A node that has excluded this disk from quorum may have written without it.
+	StaysExcluded  bool // A node that has excluded this disk from quorum may have written without it.
 	Rechecks       bool // The node was demoted without quorum, and a peer is about to confirm its data by a resync.
 
 	HasPrimary bool    // A Primary with data is connected.
@@ -51,27 +51,27 @@ type Verdict struct {
 
 // EvaluateDisk returns the state of a Secondary's disk (rule OwnDiskState). decided is false if no Primary is known, so
 // that a Survey of the other disks has to decide.
-func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
+func EvaluateDisk(s *Secondary) (v Verdict, decided bool) {
 	switch {
 	case s.LacksShownData:
 		v = Verdict{Disk: state.Outdated, Why: "applications saw other data"}
 	case s.Superseded:
 		v = Verdict{Disk: state.Outdated, Why: "a peer has newer data"}
-	case s.StaysExcused:
+	case s.StaysExcluded:
 		v = Verdict{Disk: state.Outdated, Why: "a node goes on without our vote"}
 	case s.Rechecks:
-		v = inDoubt(s.Disk, "this node was Primary without quorum")
+		v = atMostConsistent(s.Disk, "this node was Primary without quorum")
 	case s.HasPrimary && !s.Primary.HasStamps && s.PrimaryOutOfReach && !s.PrimaryLost:
 		// A kernel does not report that a second Primary writes beside it, so it cannot show what the disk misses.
 		v = Verdict{Disk: state.Outdated, Why: "a Primary writes that is not connected"}
 	case s.HasPrimary:
-		v = s.Primary.judge(s.Disk)
+		v = s.Primary.evaluate(s.Disk)
 		if v.Follows && !s.Primary.Followed && s.Unflushed {
 			// A Primary's flush waits only for its own writes. It relies on its followers for all earlier ones.
-			v = inDoubt(s.Disk, "the writes of a lost Primary are not flushed yet")
+			v = atMostConsistent(s.Disk, "the writes of a lost Primary are not flushed yet")
 		}
 	case s.PrimaryLost:
-		v = inDoubt(s.Disk, "the Primary has gone")
+		v = atMostConsistent(s.Disk, "the Primary has gone")
 	case s.PrimaryOutOfReach:
 		v = Verdict{Disk: state.Outdated, Why: "a Primary writes that is not connected"}
 	case s.Draining:
@@ -83,7 +83,7 @@ func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 }
 
 // evaluate returns the state of a disk that is connected to the Primary.
-func (p *Primary) judge(disk state.Disk) Verdict {
+func (p *Primary) evaluate(disk state.Disk) Verdict {
 	follows := Verdict{Disk: state.UpToDate, Why: "the Primary has the same data", Follows: true}
 	missedNothing := p.SameGeneration && p.HasStamps && !p.AwaitsKernel
 	// The other Primary may have taken the disk to a later generation. Its demotion can overtake the status report in
@@ -97,14 +97,14 @@ func (p *Primary) judge(disk state.Disk) Verdict {
 	case !p.SameGeneration:
 		return Verdict{Disk: state.Outdated, Why: "the Primary has other data"}
 	case p.AwaitsKernel || !p.SameData:
-		return inDoubt(disk, "the Primary's last writes differ")
+		return atMostConsistent(disk, "the Primary's last writes differ")
 	}
 	follows.TakesStamp = true
 	return follows
 }
 
-// inDoubt makes an UpToDate disk Consistent, and leaves an Outdated one as it is.
-func inDoubt(disk state.Disk, why string) Verdict {
+// atMostConsistent makes an UpToDate disk Consistent, and leaves an Outdated one as it is.
+func atMostConsistent(disk state.Disk, why string) Verdict {
 	return Verdict{Disk: min(disk, state.Consistent), Why: why}
 }
 
@@ -125,19 +125,19 @@ const (
 )
 
 // Add compares our status report with a peer's. inUse says that the peer's applications wait for data.
-func (s *Survey) Add(mine, theirs *standing.Standing, inUse bool) Finding {
+func (s *Survey) Add(mine, theirs *peerreport.Report, inUse bool) Finding {
 	if theirs.Writers != 0 {
 		return Postpone
 	}
 	s.Current = s.Current || inUse && uuid.Same(theirs.Shown, mine.Gen)
-	if !theirs.Whole() || !uuid.Same(mine.Gen, theirs.Gen) {
+	if !theirs.IsConsistent() || !uuid.Same(mine.Gen, theirs.Gen) {
 		return GoOn
 	}
 	s.Current = s.Current || theirs.Disk == state.UpToDate
-	if !theirs.Is(standing.Vouched) || !mine.Stamp.Less(theirs.Stamp) {
+	if !theirs.Is(peerreport.KnownCurrent) || !mine.Stamp.Less(theirs.Stamp) {
 		return GoOn
 	}
-	if standing.Alike(mine, theirs) {
+	if peerreport.HaveEqualData(mine, theirs) {
 		return TakeStamp
 	}
 	s.Behind = true
@@ -148,7 +148,7 @@ func (s *Survey) Add(mine, theirs *standing.Standing, inUse bool) Finding {
 func (s *Survey) Verdict(disk state.Disk) Verdict {
 	switch {
 	case !s.Current:
-		return inDoubt(disk, "a node that is not there may have newer data")
+		return atMostConsistent(disk, "a node that is not there may have newer data")
 	case s.Behind:
 		return Verdict{Disk: state.Consistent, Why: "a peer got more of the last writes"}
 	}
@@ -157,9 +157,9 @@ func (s *Survey) Verdict(disk state.Disk) Verdict {
 
 // PeerDisk describes the disk of a peer, and how our node depends on it.
 type PeerDisk struct {
-	Claimed state.Disk // The state in the peer's status report.
-	Judged  state.Disk // The state that we have given it so far.
-	Repl    state.Repl
+	Claimed   state.Disk // The state in the peer's status report.
+	Evaluated state.Disk // The state that we have given it so far.
+	Repl      state.Repl
 
 	InUse  bool // We are Primary, or are about to resume as one.
 	Behind bool // Without InUse: some node has or knows a newer generation than the peer's.
@@ -175,37 +175,37 @@ type PeerDisk struct {
 	Follows           bool // The peer gets our writes, and lacks none of them.
 }
 
-// JudgePeerDisk returns the state of a peer's disk from our point of view (rule PeerDiskState). The peer may call
+// EvaluatePeerDisk returns the state of a peer's disk from our point of view (rule PeerDiskState). The peer may call
 // itself UpToDate because it has not yet heard what we know.
-func JudgePeerDisk(p *PeerDisk) state.Disk {
+func EvaluatePeerDisk(p *PeerDisk) state.Disk {
 	switch {
 	case p.Claimed <= state.Inconsistent:
 		return p.Claimed
 	case p.Repl == state.SyncSource || p.Repl == state.PausedSyncS:
 		return state.Inconsistent
 	case p.Repl.IsSource() || p.Repl == state.Ahead:
-		return min(p.Claimed, p.Judged, state.Consistent)
+		return min(p.Claimed, p.Evaluated, state.Consistent)
 	case p.Claimed < state.UpToDate:
 		return p.Claimed
 	case p.InUse:
-		return p.judgeAsPrimary()
+		return p.evaluateAsPrimary()
 	case p.Behind:
 		return state.Outdated
 	}
 	return state.UpToDate
 }
 
-// judgeAsPrimary returns the state of a disk that calls itself UpToDate. A Primary sends writes to an UpToDate disk
+// evaluateAsPrimary returns the state of a disk that calls itself UpToDate. A Primary sends writes to an UpToDate disk
 // and reads from it, so it believes the claim only of a follower.
-func (p *PeerDisk) judgeAsPrimary() state.Disk {
+func (p *PeerDisk) evaluateAsPrimary() state.Disk {
 	mayStillFollow := p.Follows || p.Silent || p.Choosing
 	hasOurData := p.Follows && p.Leads && p.HasShown
 	switch {
-	case p.Judged == state.UpToDate && mayStillFollow:
+	case p.Evaluated == state.UpToDate && mayStillFollow:
 		return state.UpToDate
 	case p.HasAnsweredWrites && (hasOurData || p.Resuming):
 		return state.UpToDate
-	case p.Judged == state.Inconsistent && (p.Follows || !p.Answered):
+	case p.Evaluated == state.Inconsistent && (p.Follows || !p.Answered):
 		return state.Inconsistent // The peer still gets all writes, and the generation with them.
 	case p.HasAnsweredWrites:
 		return state.Consistent
@@ -214,8 +214,8 @@ func (p *PeerDisk) judgeAsPrimary() state.Disk {
 }
 
 // Conflict describes two connected disks whose data may have diverged.
-type Rivalry struct {
-	Kin          uuid9.Kin // How our generation relates to the peer's.
+type Conflict struct {
+	Relation     uuid9.Relation // How our generation relates to the peer's.
 	Ours, Theirs state.Disk
 	WeArePrimary bool
 	BothFollow   bool // Both nodes get the writes of the same Primaries, and only hear of a generation at different times.
@@ -223,13 +223,13 @@ type Rivalry struct {
 
 // Reason returns why the connection cannot stay up, or "" if it can (rule PeerDiskState). The next handshake shows the
 // problem to both nodes, and applies the split-brain policies.
-func (r Rivalry) Reason() string {
+func (r Conflict) Reason() string {
 	bothHaveData := min(r.Ours, r.Theirs) >= state.Inconsistent
 	switch {
 	case r.BothFollow:
-	case r.Kin == uuid9.Forked && bothHaveData && max(r.Ours, r.Theirs) == state.UpToDate:
+	case r.Relation == uuid9.Forked && bothHaveData && max(r.Ours, r.Theirs) == state.UpToDate:
 		return "the data generations have parted: connecting anew"
-	case r.Kin == uuid9.Older && r.WeArePrimary && r.Ours == state.UpToDate:
+	case r.Relation == uuid9.Older && r.WeArePrimary && r.Ours == state.UpToDate:
 		return "the peer has newer data than those in use here: connecting anew"
 	}
 	return ""

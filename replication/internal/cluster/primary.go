@@ -1,8 +1,8 @@
 package cluster
 
 import (
-	"github.com/urbd/urbd/replication/internal/lineage"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/generation"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/uuid"
 )
 
@@ -10,7 +10,7 @@ import (
 
 // Candidate describes the disk of a peer.
 type Candidate struct {
-	Standing          standing.Standing
+	Report            peerreport.Report
 	HasAnsweredWrites bool // Its generation contains every write that we have answered.
 	IsShown           bool // Its generation is the one that our applications see.
 	IsOurTarget       bool // We are the source of a resync to it.
@@ -27,14 +27,14 @@ type Choice struct {
 // Consider takes one more disk into account. Within a generation the highest stamp wins. The successor of the
 // generation that applications see wins over that generation, or the two would fork.
 func (c *Choice) Consider(p *Candidate) {
-	hasOurData := p.Standing.Whole() && p.HasAnsweredWrites
+	hasOurData := p.Report.IsConsistent() && p.HasAnsweredWrites
 	if !hasOurData || p.IsOurTarget || p.HasOtherPrimary || p.Forks {
 		return
 	}
-	best := &c.Best.Standing
+	best := &c.Best.Report
 	better := c.Best.IsShown
-	if uuid.Same(best.Gen, p.Standing.Gen) {
-		better = best.Stamp.Less(p.Standing.Stamp)
+	if uuid.Same(best.Gen, p.Report.Gen) {
+		better = best.Stamp.Less(p.Report.Stamp)
 	}
 	if !c.found || better {
 		c.Best, c.found = *p, true
@@ -53,12 +53,12 @@ const (
 
 // Outcome returns what follows from the search. leads says whether the Primary has announced data, and stamp names
 // them. It does not change its data while their generation is being stored.
-func (c *Choice) Outcome(leads bool, stamp standing.Stamp, stage lineage.Stage) Outcome {
-	announced := leads && c.Best.IsShown && stamp.Same(c.Best.Standing.Stamp)
+func (c *Choice) Outcome(leads bool, stamp peerreport.Stamp, stage generation.Stage) Outcome {
+	announced := leads && c.Best.IsShown && stamp.Same(c.Best.Report.Stamp)
 	switch {
 	case !c.found:
 		return NoData
-	case announced || stage == lineage.Storing:
+	case announced || stage == generation.Storing:
 		return KeepData
 	}
 	return AnnounceBest
@@ -66,7 +66,7 @@ func (c *Choice) Outcome(leads bool, stamp standing.Stamp, stage lineage.Stage) 
 
 // Exposure describes the generation that a Primary's applications see.
 type Exposure struct {
-	Stage        lineage.Stage
+	Stage        generation.Stage
 	IsNext       bool // The Primary's last record counts, and names this generation only as Next.
 	HasData      bool // This Primary or a second one has announced data.
 	IsInReach    bool // A consistent disk in reach has this generation.
@@ -78,5 +78,5 @@ type Exposure struct {
 // have stored it. A Primary that insisted on it would refuse current disks forever. While it is storing a generation of
 // its own, Lineage.NextStep decides this.
 func (e Exposure) GoesBack() bool {
-	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsRemembered && e.Stage != lineage.Storing
+	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsRemembered && e.Stage != generation.Storing
 }

@@ -15,7 +15,7 @@ import (
 // Source describes a peer that might give us a resync.
 type Source struct {
 	FailedBefore   bool // The last resync from it left blocks out.
-	Resting        bool // Our disk has failed a write just after a resync had made it UpToDate, so the next resync is delayed.
+	BackingOff     bool // Our disk has failed a write just after a resync had made it UpToDate, so the next resync is delayed.
 	Draining       bool // The writes of a former Primary are not yet stable here.
 	Stale          bool // It calls its disk UpToDate, but we know that the disk is Outdated.
 	Unproven       bool // It calls its disk UpToDate, but we are a Primary with an Inconsistent disk, and don't know yet that it follows us.
@@ -32,25 +32,25 @@ type Source struct {
 func (s Source) Declined() bool {
 	replacesOther := s.IsDirect && s.OtherRunning && !s.OtherLeads
 	prefersOther := s.HasOther && !replacesOther
-	failsAgain := s.FailedBefore || s.Resting
+	failsAgain := s.FailedBefore || s.BackingOff
 	return failsAgain || s.Draining || s.Stale || s.Unproven || s.AheadOfPrimary || prefersOther
 }
 
 // UnstableSource describes a peer whose data are better than ours, although a resync from it cannot make our disk
 // UpToDate.
-type Stopgap struct {
+type UnstableSource struct {
 	Outdated bool // The peer's disk is Outdated. Otherwise it follows a Primary that we don't reach.
 
-	KeepsPromise bool // Our disk is consistent, and the record relies on its generation.
-	HasBetter    bool // Another peer has a disk that is better than Outdated, or is newer than this peer's.
-	UndoesResync bool // Our disk has a part of newer data than the peer's, from a resync that was interrupted.
-	HasPassed    bool // We have had a single pass since we lost the Primary.
+	IsNeededByRecord bool // Our disk is consistent, and the record relies on its generation.
+	HasBetter        bool // Another peer has a disk that is better than Outdated, or is newer than this peer's.
+	UndoesResync     bool // Our disk has a part of newer data than the peer's, from a resync that was interrupted.
+	HasPassed        bool // We have had a single pass since we lost the Primary.
 }
 
 // Accepted reports whether we want a resync from the peer (rule ResyncOffers).
-func (s Stopgap) Accepted() bool {
+func (s UnstableSource) Accepted() bool {
 	switch {
-	case s.KeepsPromise:
+	case s.IsNeededByRecord:
 		return false
 	case s.Outdated:
 		return !s.HasBetter && !s.UndoesResync
@@ -133,28 +133,28 @@ const (
 
 // Target describes the disk to which we offer a resync.
 type Target struct {
-	Said         *uuid9.Said // Its generation, and that generation's ancestors.
-	TradesOffers bool        // It keeps its dirty bits when it moves to a later generation.
-	IsFirstDay   bool        // It has the UUID of day 0.
-	HasSpareSlot bool        // We have a slot that marks all writes since day 0.
-	Resumes      bool        // We have offered this very disk all that it lacked, and it is in the middle of a resync.
+	Ancestry     *uuid9.Ancestry // Its generation, and that generation's ancestors.
+	TradesOffers bool            // It keeps its dirty bits when it moves to a later generation.
+	IsDayZero    bool            // It has the UUID of day 0.
+	HasSpareSlot bool            // We have a slot that marks all writes since day 0.
+	Resumes      bool            // We have offered this very disk all that it lacked, and it is in the middle of a resync.
 }
 
 // Lacks returns which blocks the target may lack (rule ResyncOffers). current is our generation, and since is our
 // bitmap UUID toward the target, or 0.
 func (t Target) Lacks(current, since uint64) Extent {
 	switch {
-	case uuid.Same(t.Said.Current, current):
+	case uuid.Same(t.Ancestry.Current, current):
 		return MarkedBlocks
-	case t.IsFirstDay && t.Resumes:
+	case t.IsDayZero && t.Resumes:
 		return MarkedBlocks
-	case t.IsFirstDay && t.HasSpareSlot:
+	case t.IsDayZero && t.HasSpareSlot:
 		return WrittenBlocks // All disks of day 0 have one generation, so our bits may be those of an earlier one.
-	case t.IsFirstDay:
+	case t.IsDayZero:
 		return AllBlocks
-	case uuid.Same(t.Said.Current, since):
+	case uuid.Same(t.Ancestry.Current, since):
 		return MarkedBlocks
-	case t.TradesOffers && t.Said.Covers(cmp.Or(since, current)):
+	case t.TradesOffers && t.Ancestry.Covers(cmp.Or(since, current)):
 		return MarkedBlocks
 	}
 	return AllBlocks

@@ -14,7 +14,7 @@ func TestDeclined(t *testing.T) {
 	for source, want := range map[Source]bool{
 		{}:                                   false,
 		{FailedBefore: true, IsDirect: true}: true,
-		{Resting: true, IsDirect: true}:      true,
+		{BackingOff: true, IsDirect: true}:   true,
 		{Draining: true}:                     true,
 		{Stale: true}:                        true,
 		{Unproven: true}:                     true,
@@ -98,22 +98,22 @@ func TestAnswer(t *testing.T) {
 // Rule ResyncOffers says which blocks a target may lack.
 func TestLacks(t *testing.T) {
 	const first, old, between, current = 10, 20, 30, 40
-	descendant := (&uuid9.Said{Current: old}).Then(between)
+	descendant := (&uuid9.Ancestry{Current: old}).Then(between)
 	for _, c := range []struct {
 		name   string
 		target Target
 		since  uint64
 		want   Extent
 	}{
-		{"our generation", Target{Said: &uuid9.Said{Current: current}}, 0, MarkedBlocks},
-		{"where our bitmap began", Target{Said: &uuid9.Said{Current: old}}, old, MarkedBlocks},
-		{"it has gone on from there", Target{Said: descendant, TradesOffers: true}, old, MarkedBlocks},
-		{"a kernel has gone on from there", Target{Said: descendant}, old, AllBlocks},
-		{"an image from before", Target{Said: &uuid9.Said{Current: first}, TradesOffers: true}, old, AllBlocks},
-		{"a disk of day 0", Target{Said: &uuid9.Said{Current: first}, TradesOffers: true, IsFirstDay: true, HasSpareSlot: true}, old, WrittenBlocks},
-		{"a disk of day 0 in the place of another", Target{Said: &uuid9.Said{Current: first}, IsFirstDay: true, HasSpareSlot: true}, first, WrittenBlocks},
-		{"the same without a spare slot", Target{Said: &uuid9.Said{Current: first}, IsFirstDay: true}, first, AllBlocks},
-		{"a disk of day 0 that resumes its resync", Target{Said: &uuid9.Said{Current: first}, IsFirstDay: true, Resumes: true}, first, MarkedBlocks},
+		{"our generation", Target{Ancestry: &uuid9.Ancestry{Current: current}}, 0, MarkedBlocks},
+		{"where our bitmap began", Target{Ancestry: &uuid9.Ancestry{Current: old}}, old, MarkedBlocks},
+		{"it has gone on from there", Target{Ancestry: descendant, TradesOffers: true}, old, MarkedBlocks},
+		{"a kernel has gone on from there", Target{Ancestry: descendant}, old, AllBlocks},
+		{"an image from before", Target{Ancestry: &uuid9.Ancestry{Current: first}, TradesOffers: true}, old, AllBlocks},
+		{"a disk of day 0", Target{Ancestry: &uuid9.Ancestry{Current: first}, TradesOffers: true, IsDayZero: true, HasSpareSlot: true}, old, WrittenBlocks},
+		{"a disk of day 0 in the place of another", Target{Ancestry: &uuid9.Ancestry{Current: first}, IsDayZero: true, HasSpareSlot: true}, first, WrittenBlocks},
+		{"the same without a spare slot", Target{Ancestry: &uuid9.Ancestry{Current: first}, IsDayZero: true}, first, AllBlocks},
+		{"a disk of day 0 that resumes its resync", Target{Ancestry: &uuid9.Ancestry{Current: first}, IsDayZero: true, Resumes: true}, first, MarkedBlocks},
 	} {
 		if got := c.target.Lacks(current, c.since); got != c.want {
 			t.Errorf("%s: extent %d, want %d", c.name, got, c.want)
@@ -141,20 +141,20 @@ func TestTargetHasEnded(t *testing.T) {
 }
 
 // Rule ResyncOffers says when a node accepts an Outdated source or a single pass.
-func TestStopgapAccepted(t *testing.T) {
+func TestUnstableSourceAccepted(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		peer Stopgap
+		peer UnstableSource
 		want bool
 	}{
-		{"a follower of a Primary that is out of reach", Stopgap{}, true},
-		{"a follower, beside another one", Stopgap{HasBetter: true}, true},
-		{"a second pass", Stopgap{HasPassed: true}, false},
-		{"a pass over a disk that the record counts on", Stopgap{KeepsPromise: true}, false},
-		{"the best disk is Outdated", Stopgap{Outdated: true}, true},
-		{"an Outdated source for a disk that the record counts on", Stopgap{Outdated: true, KeepsPromise: true}, false},
-		{"an Outdated disk beside a better one", Stopgap{Outdated: true, HasBetter: true}, false},
-		{"an Outdated disk after a part of newer data", Stopgap{Outdated: true, UndoesResync: true}, false},
+		{"a follower of a Primary that is out of reach", UnstableSource{}, true},
+		{"a follower, beside another one", UnstableSource{HasBetter: true}, true},
+		{"a second pass", UnstableSource{HasPassed: true}, false},
+		{"a pass over a disk that the record counts on", UnstableSource{IsNeededByRecord: true}, false},
+		{"the best disk is Outdated", UnstableSource{Outdated: true}, true},
+		{"an Outdated source for a disk that the record counts on", UnstableSource{Outdated: true, IsNeededByRecord: true}, false},
+		{"an Outdated disk beside a better one", UnstableSource{Outdated: true, HasBetter: true}, false},
+		{"an Outdated disk after a part of newer data", UnstableSource{Outdated: true, UndoesResync: true}, false},
 	} {
 		if got := c.peer.Accepted(); got != c.want {
 			t.Errorf("%s: accepted is %v", c.name, got)

@@ -14,7 +14,7 @@ type Counts struct {
 func (c Counts) Lack(seen uint64) bool { return seen > c.Found && (seen < c.First || seen > c.Latest) }
 
 // Rollback describes our disk when a peer has detected that it was rolled back.
-type SetBack struct {
+type Rollback struct {
 	InUse           bool // Applications use the volume on this node.
 	PeerDiscards    bool // That peer has --discard-my-data.
 	OtherGeneration bool // The disk has another generation than the one in which that peer last saw it.
@@ -23,12 +23,12 @@ type SetBack struct {
 
 // KeepsState reports whether the generations choose the source of the full resync. Otherwise the disk becomes
 // Inconsistent (rule DiskRollback).
-func (s SetBack) KeepsState() bool {
+func (s Rollback) KeepsState() bool {
 	return s.InUse || s.PeerDiscards || s.OtherGeneration && !s.HasGoodPrimary
 }
 
 // KeepsConnection reports whether a connection stays up after the rollback was detected. The other connections are
 // dropped, because their handshakes relied on wrong data (rule DiskRollback).
-func (s SetBack) KeepsConnection(replicates, foundUsOut bool) bool {
+func (s Rollback) KeepsConnection(replicates, foundUsOut bool) bool {
 	return s.InUse && replicates && !foundUsOut
 }

@@ -30,14 +30,14 @@ func TestCountsLack(t *testing.T) {
 func TestSetBack(t *testing.T) {
 	for _, c := range []struct {
 		name                        string
-		disk                        SetBack
+		disk                        Rollback
 		keepsState, keepsConnection bool
 	}{
-		{"a Secondary in the same generation", SetBack{}, false, false},
-		{"a Primary", SetBack{InUse: true}, true, true},
-		{"the peer discards its data", SetBack{PeerDiscards: true}, true, false},
-		{"the disk may have been promoted since", SetBack{OtherGeneration: true}, true, false},
-		{"a Primary has better data", SetBack{OtherGeneration: true, HasGoodPrimary: true}, false, false},
+		{"a Secondary in the same generation", Rollback{}, false, false},
+		{"a Primary", Rollback{InUse: true}, true, true},
+		{"the peer discards its data", Rollback{PeerDiscards: true}, true, false},
+		{"the disk may have been promoted since", Rollback{OtherGeneration: true}, true, false},
+		{"a Primary has better data", Rollback{OtherGeneration: true, HasGoodPrimary: true}, false, false},
 	} {
 		if state, conn := c.disk.KeepsState(), c.disk.KeepsConnection(true, false); state != c.keepsState || conn != c.keepsConnection {
 			t.Errorf("%s: keeps its state %v, keeps a working connection %v", c.name, state, conn)

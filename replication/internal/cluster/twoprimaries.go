@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -23,11 +23,11 @@ type Proposal struct {
 }
 
 // Hear notes from a peer's new status report whether the peer makes, keeps or withdraws a proposal.
-func (p *Proposal) Hear(is *standing.Standing) {
+func (p *Proposal) Hear(is *peerreport.Report) {
 	switch {
-	case is.Is(standing.Primary) && is.Next != 0:
-		*p = Proposal{Next: is.Next, After: is.Shown, wasFed: is.Is(standing.Feeds)}
-	case is.Is(standing.Leads) && uuid.Same(is.Shown, p.Next):
+	case is.Is(peerreport.Primary) && is.Next != 0:
+		*p = Proposal{Next: is.Next, After: is.Shown, wasFed: is.Is(peerreport.Feeds)}
+	case is.Is(peerreport.Leads) && uuid.Same(is.Shown, p.Next):
 		p.wasBegun = true
 	default:
 		*p = Proposal{}

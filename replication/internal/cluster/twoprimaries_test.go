@@ -3,30 +3,30 @@ package cluster
 import (
 	"testing"
 
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/state"
 )
 
 // Rule DualPrimaryData keeps track of the generation that one of two Primaries proposes.
 func TestProposal(t *testing.T) {
 	const present, next = 10, 20
-	const leads = standing.Primary | standing.Leads
-	fed := standing.Standing{Flags: leads | standing.Feeds, Shown: present, Next: next}
-	unfed := standing.Standing{Flags: leads, Shown: present, Next: next}
+	const leads = peerreport.Primary | peerreport.Leads
+	fed := peerreport.Report{Flags: leads | peerreport.Feeds, Shown: present, Next: next}
+	unfed := peerreport.Report{Flags: leads, Shown: present, Next: next}
 	for _, c := range []struct {
 		name      string
-		heard     []standing.Standing
+		heard     []peerreport.Report
 		gen       uint64
 		disk      state.Disk
 		open, led bool
 	}{
-		{"we got its writes", []standing.Standing{fed}, present, upToDate, true, true},
-		{"our good disk did not", []standing.Standing{unfed}, present, upToDate, false, true},
-		{"we have no disk to miss them", []standing.Standing{unfed}, present, state.Diskless, true, true},
-		{"we are in another generation", []standing.Standing{fed}, 30, upToDate, false, false},
-		{"it has begun, and may have writes", []standing.Standing{fed, {Flags: leads, Shown: next}}, present, upToDate, false, true},
-		{"it was withdrawn", []standing.Standing{fed, {Flags: leads, Shown: present}}, present, upToDate, false, false},
-		{"a Secondary only passes it on", []standing.Standing{{Shown: present, Next: next}}, present, state.Diskless, false, false},
+		{"we got its writes", []peerreport.Report{fed}, present, upToDate, true, true},
+		{"our good disk did not", []peerreport.Report{unfed}, present, upToDate, false, true},
+		{"we have no disk to miss them", []peerreport.Report{unfed}, present, state.Diskless, true, true},
+		{"we are in another generation", []peerreport.Report{fed}, 30, upToDate, false, false},
+		{"it has begun, and may have writes", []peerreport.Report{fed, {Flags: leads, Shown: next}}, present, upToDate, false, true},
+		{"it was withdrawn", []peerreport.Report{fed, {Flags: leads, Shown: present}}, present, upToDate, false, false},
+		{"a Secondary only passes it on", []peerreport.Report{{Shown: present, Next: next}}, present, state.Diskless, false, false},
 	} {
 		var p Proposal
 		for _, s := range c.heard {

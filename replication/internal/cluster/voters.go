@@ -26,14 +26,14 @@ func OwnVote(disk state.Disk, client bool) quorum.Vote {
 
 // Voter describes a configured peer.
 type Voter struct {
-	Barred bool // The options keep it out of the count.
-	Client bool // It is meant to have no disk.
-	There  bool
-	Disk   state.Disk // It is valid only with IsPresent.
+	Barred    bool // The options keep it out of the count.
+	Client    bool // It is meant to have no disk.
+	IsPresent bool
+	Disk      state.Disk // It is valid only with IsPresent.
 
 	// These fields count only for a node that is away.
 	Newcomer   bool // It has never been met, and is no voter of the record.
-	Excused    bool // It has left with an Outdated disk.
+	Excluded   bool // It has left with an Outdated disk.
 	Quorumless bool // It had lost quorum before we did, or the record has dropped it.
 }
 
@@ -43,17 +43,17 @@ func (v Voter) Vote(conf quorum.Conf) quorum.Vote {
 	switch {
 	case v.Barred:
 		return quorum.None
-	case v.Client && v.There:
+	case v.Client && v.IsPresent:
 		return quorum.Diskless
 	case v.Client:
 		return quorum.MissingDiskless
-	case v.There && v.Disk == state.UpToDate:
+	case v.IsPresent && v.Disk == state.UpToDate:
 		return quorum.UpToDate
-	case v.There:
+	case v.IsPresent:
 		return quorum.Present
 	case v.Newcomer:
 		return quorum.None
-	case v.Excused:
+	case v.Excluded:
 		return quorum.Outdated
 	case v.Quorumless && conf.Redundancy == quorum.Off:
 		return quorum.Quorumless
@@ -63,21 +63,21 @@ func (v Voter) Vote(conf quorum.Conf) quorum.Vote {
 
 // Departure describes a peer whose connection has just ended.
 type Departure struct {
-	InOrder     bool       // The nodes had agreed on the disconnect.
-	Disk        state.Disk // The peer's disk before it.
-	NeedsPledge bool       // The resource has quorum, and the peer can store Outdated before it leaves.
-	Pledged     bool       // The peer has stored that its disk is not UpToDate.
-	LeftPrimary bool       // We are Primary, and the peer was not.
+	InOrder             bool       // The nodes had agreed on the disconnect.
+	Disk                state.Disk // The peer's disk before it.
+	MustPersistOutdated bool       // The resource has quorum, and the peer can store Outdated before it leaves.
+	PersistedOutdated   bool       // The peer has stored that its disk is not UpToDate.
+	LeftPrimary         bool       // We are Primary, and the peer was not.
 }
 
 // Excludes reports whether the peer is excluded from the quorum count (rule QuorumCount). If the peer need not store
 // Outdated first, the states decide, as in DRBD.
-func (d Departure) Excuses() bool {
+func (d Departure) Excludes() bool {
 	switch {
 	case !d.InOrder || d.Disk < state.Inconsistent:
 		return false
-	case d.NeedsPledge:
-		return d.Pledged
+	case d.MustPersistOutdated:
+		return d.PersistedOutdated
 	}
 	return d.Disk <= state.Outdated || d.LeftPrimary
 }

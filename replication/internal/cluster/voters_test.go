@@ -35,14 +35,14 @@ func TestVote(t *testing.T) {
 		redundancy quorum.Rule
 		want       quorum.Vote
 	}{
-		{Voter{Barred: true, There: true, Disk: upToDate}, 0, quorum.None},
-		{Voter{Client: true, There: true}, 0, quorum.Diskless},
+		{Voter{Barred: true, IsPresent: true, Disk: upToDate}, 0, quorum.None},
+		{Voter{Client: true, IsPresent: true}, 0, quorum.Diskless},
 		{Voter{Client: true, Newcomer: true}, 0, quorum.MissingDiskless},
-		{Voter{There: true, Disk: upToDate, Excused: true}, 0, quorum.UpToDate},
-		{Voter{There: true, Disk: consistent}, 0, quorum.Present},
+		{Voter{IsPresent: true, Disk: upToDate, Excluded: true}, 0, quorum.UpToDate},
+		{Voter{IsPresent: true, Disk: consistent}, 0, quorum.Present},
 		{Voter{Disk: upToDate}, 0, quorum.Unknown},
 		{Voter{Newcomer: true}, 0, quorum.None},
-		{Voter{Excused: true, Quorumless: true}, 2, quorum.Outdated},
+		{Voter{Excluded: true, Quorumless: true}, 2, quorum.Outdated},
 		{Voter{Quorumless: true}, 0, quorum.Quorumless},
 		{Voter{Quorumless: true}, 2, quorum.Unknown},
 	} {
@@ -53,17 +53,17 @@ func TestVote(t *testing.T) {
 }
 
 // Rule QuorumCount says when an absent peer drops out of the count.
-func TestExcuses(t *testing.T) {
+func TestExcludes(t *testing.T) {
 	for departure, want := range map[Departure]bool{
-		{Disk: outdated, Pledged: true, NeedsPledge: true}:                      false,
-		{InOrder: true, Disk: state.Diskless, Pledged: true, NeedsPledge: true}: false,
-		{InOrder: true, Disk: upToDate, Pledged: true, NeedsPledge: true}:       true,
-		{InOrder: true, Disk: outdated, LeftPrimary: true, NeedsPledge: true}:   false,
-		{InOrder: true, Disk: outdated}:                                         true,
-		{InOrder: true, Disk: upToDate, LeftPrimary: true}:                      true,
-		{InOrder: true, Disk: upToDate}:                                         false,
+		{Disk: outdated, PersistedOutdated: true, MustPersistOutdated: true}:                      false,
+		{InOrder: true, Disk: state.Diskless, PersistedOutdated: true, MustPersistOutdated: true}: false,
+		{InOrder: true, Disk: upToDate, PersistedOutdated: true, MustPersistOutdated: true}:       true,
+		{InOrder: true, Disk: outdated, LeftPrimary: true, MustPersistOutdated: true}:             false,
+		{InOrder: true, Disk: outdated}:                    true,
+		{InOrder: true, Disk: upToDate, LeftPrimary: true}: true,
+		{InOrder: true, Disk: upToDate}:                    false,
 	} {
-		if departure.Excuses() != want {
+		if departure.Excludes() != want {
 			t.Errorf("%+v: Excuses = %v", departure, !want)
 		}
 	}

@@ -134,13 +134,13 @@ func (l *List) change(from, end unit.Sector, applies func(run) bool, edit func(*
 	return true
 }
 
-// mostRuns limits the memory of a list, and the time of a change.
-const mostRuns = 4096
+// maxRuns limits the memory of a list, and the time of a change.
+const maxRuns = 4096
 
 func (l *List) edit(from, end unit.Sector, edit func(*run)) {
 	l.runs = l.runs.edited(from, end, edit)
-	if len(l.runs) > mostRuns {
-		l.runs = slices.Clone(l.runs).reduced(mostRuns * 3 / 4)
+	if len(l.runs) > maxRuns {
+		l.runs = slices.Clone(l.runs).reduced(maxRuns * 3 / 4)
 	}
 	l.noteIfWatching()
 }
@@ -167,8 +167,8 @@ func (l *List) IsChosen(peer int, asSource bool) bool {
 	return l.asTarget.Has(peer)
 }
 
-// Parted notes that the peer is not in sync with us.
-func (l *List) Parted(peer int) { l.apart |= nodes.Of(peer) }
+// OutOfSync notes that the peer is not in sync with us.
+func (l *List) OutOfSync(peer int) { l.apart |= nodes.Of(peer) }
 
 // InSync notes that the peer is in sync with us. If it was out of sync since a direction was chosen, that choice
 // expires.

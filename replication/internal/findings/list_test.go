@@ -107,7 +107,7 @@ func TestSixtyScatteredBlocksOfATebibyteFit(t *testing.T) {
 
 func TestMemoryIsLimited(t *testing.T) {
 	var l List
-	const blocks = 3 * mostRuns
+	const blocks = 3 * maxRuns
 	for i := range unit.Sector(blocks) {
 		l.Add(16*i, 16*i+8, nodes.Of(peer), both)
 	}
@@ -117,7 +117,7 @@ func TestMemoryIsLimited(t *testing.T) {
 			t.Fatalf("block %d is not found, or the next one is kept", 2*i)
 		}
 	}
-	if len(l.runs) > mostRuns || !l.IsExposed(peer, both) {
+	if len(l.runs) > maxRuns || !l.IsExposed(peer, both) {
 		t.Errorf("%d runs, exposed %v", len(l.runs), l.IsExposed(peer, both))
 	}
 }
@@ -202,7 +202,7 @@ func TestChoiceLastsUntilThePeerIsInSyncAgain(t *testing.T) {
 	if !l.IsChosen(peer, true) || l.IsChosen(peer, false) || l.IsChosen(third, true) {
 		t.Fatal("the choice must hold for its peer and direction until the resync has been")
 	}
-	l.Parted(peer)
+	l.OutOfSync(peer)
 	l.InSync(peer)
 	if l.IsChosen(peer, true) {
 		t.Error("the choice outlasts its resync")

@@ -13,8 +13,8 @@ const (
 	Request                    // A resync target's request that the source has not answered yet.
 	Read                       // A read for a peer's application. No other request waits for it.
 	Verify                     // A block of an online verify, from request to result. Our applications wait for it.
-	Look                       // A range that a comparison reads on all disks. Our applications wait for it.
-	Any       = Write | PeerWrite | Resync | Request | Verify | Look
+	Compare                    // A range that a comparison reads on all disks. Our applications wait for it.
+	Any       = Write | PeerWrite | Resync | Request | Verify | Compare
 )
 
 const (

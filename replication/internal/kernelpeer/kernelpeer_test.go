@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
@@ -71,31 +71,31 @@ func TestReconcile(t *testing.T) {
 	}
 }
 
-func TestStanding(t *testing.T) {
-	const always = standing.Dirty | standing.Firm
+func TestReport(t *testing.T) {
+	const always = peerreport.Dirty | peerreport.Durable
 	lost := Mirror{Resync: FromPeer}
 	lost.HearState(StateNews{Disk: state.Consistent, DiskBefore: state.UpToDate})
 	for _, c := range []struct {
-		name   string
-		mirror Mirror
-		said   Said
-		want   standing.Standing
+		name     string
+		mirror   Mirror
+		observed Observed
+		want     peerreport.Report
 	}{
-		{"a disk at rest shows its own generation", Mirror{}, Said{Disk: state.UpToDate, HasGen: true, Gen: 10, Shown: 20},
-			standing.Standing{Disk: state.UpToDate, Gen: 10, Shown: 10, Flags: always}},
-		{"a disk that is written to follows", Mirror{}, Said{Disk: state.UpToDate, Writers: 4},
-			standing.Standing{Disk: state.UpToDate, Writers: 4, Flags: always | standing.Follows}},
-		{"a Primary without a disk leads", Mirror{}, Said{Role: state.Primary, Shown: 20, Dagtag: 64},
-			standing.Standing{Shown: 20, Writers: 2, Stamp: standing.Stamp{Rank: standing.Counted, At: 64},
-				Flags: always | standing.Primary | standing.Leads | standing.Feeds}},
-		{"a Consistent source stays so", Mirror{Resync: FromPeer}, Said{Disk: state.Consistent},
-			standing.Standing{Disk: state.Consistent, Flags: always}},
-		{"a source that has only lost its Primary is good", lost, Said{Disk: state.Consistent},
-			standing.Standing{Disk: state.UpToDate, Flags: always}},
+		{"a disk at rest shows its own generation", Mirror{}, Observed{Disk: state.UpToDate, HasGen: true, Gen: 10, Shown: 20},
+			peerreport.Report{Disk: state.UpToDate, Gen: 10, Shown: 10, Flags: always}},
+		{"a disk that is written to follows", Mirror{}, Observed{Disk: state.UpToDate, Writers: 4},
+			peerreport.Report{Disk: state.UpToDate, Writers: 4, Flags: always | peerreport.Follows}},
+		{"a Primary without a disk leads", Mirror{}, Observed{Role: state.Primary, Shown: 20, Dagtag: 64},
+			peerreport.Report{Shown: 20, Writers: 2, Stamp: peerreport.Stamp{Rank: peerreport.Counted, At: 64},
+				Flags: always | peerreport.Primary | peerreport.Leads | peerreport.Feeds}},
+		{"a Consistent source stays so", Mirror{Resync: FromPeer}, Observed{Disk: state.Consistent},
+			peerreport.Report{Disk: state.Consistent, Flags: always}},
+		{"a source that has only lost its Primary is good", lost, Observed{Disk: state.Consistent},
+			peerreport.Report{Disk: state.UpToDate, Flags: always}},
 	} {
-		c.said.Node, c.said.Serial = 1, 7
+		c.observed.Node, c.observed.Serial = 1, 7
 		c.want.Stamp.Line, c.want.Echo = ^uint64(1), 7
-		if got := c.mirror.Standing(&c.said); got != c.want {
+		if got := c.mirror.Report(&c.observed); got != c.want {
 			t.Errorf("%s:\n got %v\nwant %v", c.name, got, c.want)
 		}
 	}
@@ -103,8 +103,8 @@ func TestStanding(t *testing.T) {
 
 // TestDecisionGoesStale follows a resync that the kernel has decided on while another node gives us the data.
 func TestDecisionGoesStale(t *testing.T) {
-	theirs := standing.Standing{Disk: state.UpToDate, Gen: 10, Flags: standing.Firm}
-	mine := standing.Standing{Disk: state.Consistent, Gen: 10}
+	theirs := peerreport.Report{Disk: state.UpToDate, Gen: 10, Flags: peerreport.Durable}
+	mine := peerreport.Report{Disk: state.Consistent, Gen: 10}
 	var m Mirror
 	for _, step := range []struct {
 		name  string
@@ -118,7 +118,7 @@ func TestDecisionGoesStale(t *testing.T) {
 		{"it wants our data", func() { m.Decide(ToPeer) }, false},
 	} {
 		step.do()
-		if got := m.Gives(&theirs, &mine, uuid9.Same); got != step.gives {
+		if got := m.ShouldResync(&theirs, &mine, uuid9.Same); got != step.gives {
 			t.Errorf("%s: Gives = %v", step.name, got)
 		}
 	}
@@ -128,23 +128,23 @@ func TestDecisionGoesStale(t *testing.T) {
 }
 
 func TestForgets(t *testing.T) {
-	mine := standing.Standing{Disk: state.UpToDate, Gen: 10, Sure: 5}
+	mine := peerreport.Report{Disk: state.UpToDate, Gen: 10, TrackedUpTo: 5}
 	for _, c := range []struct {
 		name   string
 		mirror Mirror
-		theirs standing.Standing
+		theirs peerreport.Report
 		marks  Marks
 		want   bool
 	}{
 		{"equal disks", Mirror{}, mine, Marks{Last: 6}, true},
-		{"another generation", Mirror{}, standing.Standing{Disk: state.UpToDate, Gen: 20}, Marks{}, false},
-		{"an Outdated disk", Mirror{}, standing.Standing{Disk: state.Outdated, Gen: 10}, Marks{}, false},
+		{"another generation", Mirror{}, peerreport.Report{Disk: state.UpToDate, Gen: 20}, Marks{}, false},
+		{"an Outdated disk", Mirror{}, peerreport.Report{Disk: state.Outdated, Gen: 10}, Marks{}, false},
 		{"a resync is due", Mirror{Resync: ToPeer}, mine, Marks{}, false},
 		{"missed within the generation", Mirror{}, mine, Marks{InSameGeneration: true}, false},
 		{"the last mark is accounted for", Mirror{}, mine, Marks{Pending: true, Last: 5}, true},
 		{"the last mark is not", Mirror{}, mine, Marks{Pending: true, Last: 6}, false},
 	} {
-		if got := c.mirror.Forgets(&mine, &c.theirs, c.marks); got != c.want {
+		if got := c.mirror.MayClearBits(&mine, &c.theirs, c.marks); got != c.want {
 			t.Errorf("%s: Forgets = %v", c.name, got)
 		}
 	}

@@ -23,7 +23,7 @@ type Mirror struct {
 	// Resync is the resync that the kernel has decided on, and that has not begun yet.
 	Resync Direction
 
-	doubts
+	suspicions
 
 	stale            bool // The kernel decided on FromPeer before we got the data from another node.
 	lostItsPrimary   bool // The kernel's disk is Consistent only because it has lost its Primary.

@@ -2,7 +2,7 @@ package kernelpeer
 
 import (
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -13,7 +13,7 @@ import (
 // stamps.
 
 // Observed is what a peer has said about a volume in DRBD's own packets.
-type Said struct {
+type Observed struct {
 	Node     uint8
 	Role     state.Role
 	Disk     state.Disk
@@ -29,42 +29,42 @@ type Said struct {
 
 // BareReport returns a status report that claims nothing but the disk state and the generation. Its stamp equals no
 // other, and it counts as having bits toward us.
-func (s *Said) Bare() standing.Standing {
-	return standing.Standing{Disk: s.Disk, Gen: s.Gen, Shown: s.Shown, Size: s.Size, Stamp: standing.Stamp{Line: ^uint64(s.Node)}, Flags: standing.Dirty}
+func (s *Observed) BareReport() peerreport.Report {
+	return peerreport.Report{Disk: s.Disk, Gen: s.Gen, Shown: s.Shown, Size: s.Size, Stamp: peerreport.Stamp{Line: ^uint64(s.Node)}, Flags: peerreport.Dirty}
 }
 
 // Report returns the status report that the kernel would send. It always echoes our last report, and is always Durable,
 // because a kernel stores its state before it announces it. A Primary's dagtag is the position of its stamp.
-func (m *Mirror) Standing(said *Said) standing.Standing {
-	s := said.Bare()
-	if m.lostItsPrimary && (m.Resync == FromPeer || said.IsSource) {
+func (m *Mirror) Report(observed *Observed) peerreport.Report {
+	s := observed.BareReport()
+	if m.lostItsPrimary && (m.Resync == FromPeer || observed.IsSource) {
 		s.Disk = state.UpToDate // The kernel says so only after it has given us the writes that we lack.
 	}
-	if s.Disk == state.UpToDate && said.HasGen {
+	if s.Disk == state.UpToDate && observed.HasGen {
 		s.Shown = s.Gen
 	}
-	s.Writers, s.Echo = said.Writers, said.Serial
-	if said.Role == state.Primary {
-		s.Stamp.Rank, s.Stamp.At, s.Writers = standing.Counted, said.Dagtag, nodes.Of(int(said.Node))
-		s.Flags |= standing.Primary | standing.Leads | standing.Feeds
+	s.Writers, s.Echo = observed.Writers, observed.Serial
+	if observed.Role == state.Primary {
+		s.Stamp.Rank, s.Stamp.At, s.Writers = peerreport.Counted, observed.Dagtag, nodes.Of(int(observed.Node))
+		s.Flags |= peerreport.Primary | peerreport.Leads | peerreport.Feeds
 	}
-	s.Flags |= standing.Firm | standing.Follows.If(s.Disk == state.UpToDate && s.Writers != 0)
+	s.Flags |= peerreport.Durable | peerreport.Follows.If(s.Disk == state.UpToDate && s.Writers != 0)
 	return s
 }
 
 // AwaitsOffer reports whether we have to offer the kernel a resync. relation is how our generation relates to the
 // kernel's.
-func (m *Mirror) AwaitsOffer(ourDisk state.Disk, kin uuid9.Kin) bool {
-	return m.Resync == ToPeer && ourDisk == state.UpToDate && kin != uuid9.Older
+func (m *Mirror) AwaitsOffer(ourDisk state.Disk, relation uuid9.Relation) bool {
+	return m.Resync == ToPeer && ourDisk == state.UpToDate && relation != uuid9.Older
 }
 
 // ShouldResync is peerreport.ShouldResync with the kernel as the source. Between consistent disks of one generation,
 // only the kernel's own decision shows that it has more writes.
-func (m *Mirror) Gives(theirs, mine *standing.Standing, kin uuid9.Kin) bool {
-	if kin == uuid9.Same && mine.Disk > state.Inconsistent {
-		return m.WillSyncUs() && standing.Serves(theirs, mine)
+func (m *Mirror) ShouldResync(theirs, mine *peerreport.Report, relation uuid9.Relation) bool {
+	if relation == uuid9.Same && mine.Disk > state.Inconsistent {
+		return m.WillSyncUs() && peerreport.CanMakeEqual(theirs, mine)
 	}
-	return standing.Gives(theirs, mine, kin)
+	return peerreport.ShouldResync(theirs, mine, relation)
 }
 
 // Marks describes our bits toward the kernel.
@@ -76,10 +76,10 @@ type Marks struct {
 
 // MayClearBits is peerreport.MayClearBits toward a kernel. theirs has the state that we have given to the kernel's
 // disk.
-func (m *Mirror) Forgets(mine, theirs *standing.Standing, marks Marks) bool {
+func (m *Mirror) MayClearBits(mine, theirs *peerreport.Report, marks Marks) bool {
 	sameData := min(mine.Disk, theirs.Disk) == state.UpToDate && uuid.Same(mine.Gen, theirs.Gen)
-	accountedFor := !marks.Pending || mine.IsSureOf(marks.Last)
-	hasOtherSource := mine.Is(standing.Follows|standing.Direct) && !theirs.Is(standing.Leads) // We would decline its offer.
+	accountedFor := !marks.Pending || mine.HasTracked(marks.Last)
+	hasOtherSource := mine.Is(peerreport.Follows|peerreport.Direct) && !theirs.Is(peerreport.Leads) // We would decline its offer.
 	isResyncDue := m.Resync == ToPeer || m.WillSyncUs() && !hasOtherSource
 	return sameData && !isResyncDue && !marks.InSameGeneration && accountedFor
 }

@@ -2,14 +2,14 @@ package kernelpeer
 
 import (
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file decides when two UpToDate disks of one generation may differ, and which way the blocks are copied then.
 
 // suspicions is the part of a Mirror that these decisions need. Times are in ns.
-type doubts struct {
+type suspicions struct {
 	copies    int       // How often the kernel has granted a resync that resolves a suspicion.
 	refusals  int       // How often it has refused one since.
 	asked     Direction // The direction of the last of those requests, while it is unanswered.
@@ -37,19 +37,19 @@ const (
 	// maxRequests limits the granted requests on one connection, and the refused ones in a row. In a ring of four or
 	// more nodes no source reaches all peers of its target, so each resync leaves a suspicion that needs another
 	// resync. At the limit the bits stay set until the next connection.
-	mostAsks = 16
+	maxRequests = 16
 
 	// A suspicion that returns within this time after its resync shows that blocks are being copied in a circle.
 	circleTime = 60e9
 
-	firstPause = 1e8  // How long we wait after a refusal. It doubles with each refusal in a row.
-	settleTime = 10e9 // How long a source gets to begin the resyncs that resolve its own suspicions.
-	wordDelay  = 1e9  // How long after a resync we wait for the source's last P_PEERS_IN_SYNC.
+	firstBackoff      = 1e8  // How long we wait after a refusal. It doubles with each refusal in a row.
+	settleTime        = 10e9 // How long a source gets to begin the resyncs that resolve its own suspicions.
+	confirmationDelay = 1e9  // How long after a resync we wait for the source's last P_PEERS_IN_SYNC.
 )
 
 // Remedy returns the direction of the resync that we request to resolve a suspicion, or NoResync if we have to wait.
 func (m *Mirror) Remedy(b *Between, now int64) Direction {
-	mayAsk := m.asked == NoResync && max(m.copies, m.refusals) < mostAsks && now >= m.notBefore
+	mayAsk := m.asked == NoResync && max(m.copies, m.refusals) < maxRequests && now >= m.notBefore
 	if !mayAsk || m.Resync != NoResync {
 		return NoResync
 	}
@@ -58,7 +58,7 @@ func (m *Mirror) Remedy(b *Between, now int64) Direction {
 
 // Between describes us and a kernel, both with UpToDate disks of one generation.
 type Between struct {
-	Mine, Theirs standing.Standing
+	Mine, Theirs peerreport.Report
 	PeerIsLower  bool // The kernel's node-id is lower than ours.
 }
 
@@ -72,13 +72,13 @@ func (m *Mirror) DirectionBetween(b *Between, now int64) Direction {
 	mine, theirs := &b.Mine, &b.Theirs
 	isBack := m.copiedAt != 0 && now-m.copiedAt < circleTime
 	switch {
-	case mine.Writers != theirs.Writers || mine.TwoWrite():
+	case mine.Writers != theirs.Writers || mine.HasTwoWriters():
 		return NoResync
-	case theirs.Is(standing.Leads):
+	case theirs.Is(peerreport.Leads):
 		return FromPeer
-	case mine.Is(standing.Leads):
+	case mine.Is(peerreport.Leads):
 		return ToPeer
-	case mine.Is(standing.Direct):
+	case mine.Is(peerreport.Direct):
 		return NoResync
 	case isBack && b.PeerIsLower:
 		return FromPeer
@@ -99,7 +99,7 @@ func (m *Mirror) EndAsking(granted bool, now int64) int64 {
 	if granted {
 		m.copies, m.refusals, m.copiedAt = m.copies+1, 0, now
 	} else {
-		m.notBefore += firstPause << m.refusals
+		m.notBefore += firstBackoff << m.refusals
 		m.refusals++
 	}
 	return m.notBefore
@@ -147,54 +147,54 @@ type ResyncEnd struct {
 }
 
 // Suspicion says whether our disk may differ from that of a third kernel after a resync.
-type Doubt uint8
+type Suspicion uint8
 
-// These are the results of Mirror.DoubtAfter.
+// These are the results of Mirror.SuspicionAfter.
 const (
-	NoDoubt          Doubt = iota
-	DoubtUnlessNamed       // We equal the third disk if the source does, and the source confirms that.
-	DoubtForAWhile         // The source may not confirm, but it passes on its own blocks. We do so only if the source is lost.
-	DoubtAnyway
+	NoSuspicion        Suspicion = iota
+	SuspectUnlessNamed           // We equal the third disk if the source does, and the source confirms that.
+	SuspectForAWhile             // The source may not confirm, but it passes on its own blocks. We do so only if the source is lost.
+	SuspectAnyway
 )
 
 // Third describes a third kernel that has a disk.
 type Third struct {
-	WasDoubted bool // We suspected it before the resync.
-	IsBehind   bool // Its disk is consistent but not UpToDate, so it may lack writes that the source has.
-	IsTarget   bool // Its disk is Inconsistent. Its own source may have other data than ours.
+	WasSuspected bool // We suspected it before the resync.
+	IsBehind     bool // Its disk is consistent but not UpToDate, so it may lack writes that the source has.
+	IsTarget     bool // Its disk is Inconsistent. Its own source may have other data than ours.
 }
 
 // SuspicionAfter returns how far we suspect a third kernel after a resync from this peer. If a comparison within one
 // generation has caused the resync, the source has just met us, and may not know yet whether it equals the other nodes.
 // A requested resync must leave a weaker suspicion, or the nodes would copy its blocks in a circle for ever.
-func (m *Mirror) DoubtAfter(end ResyncEnd, third Third) Doubt {
+func (m *Mirror) SuspicionAfter(end ResyncEnd, third Third) Suspicion {
 	switch {
-	case end.InOneGeneration && !third.IsTarget && (third.WasDoubted || !m.wasAgreed):
-		return DoubtAnyway
+	case end.InOneGeneration && !third.IsTarget && (third.WasSuspected || !m.wasAgreed):
+		return SuspectAnyway
 	case end.SourceIsKernel && !end.ThirdWrites:
-		return DoubtUnlessNamed
+		return SuspectUnlessNamed
 	case third.IsBehind:
-		return DoubtAnyway
+		return SuspectAnyway
 	case end.SourceIsKernel:
-		return DoubtForAWhile
+		return SuspectForAWhile
 	}
-	return NoDoubt
+	return NoSuspicion
 }
 
 // AwaitConfirmation delays our request until the source of our resync has had time to name the kernel in a
 // P_PEERS_IN_SYNC. It returns the end of that time. suspicion is SuspectUnlessNamed or SuspectForAWhile.
-func (m *Mirror) AwaitWord(doubt Doubt, source uint8, now int64) int64 {
-	m.source, m.lapses = nodes.Of(int(source)), doubt == DoubtForAWhile
-	return m.AwaitWordAgain(now)
+func (m *Mirror) AwaitConfirmation(suspicion Suspicion, source uint8, now int64) int64 {
+	m.source, m.lapses = nodes.Of(int(source)), suspicion == SuspectForAWhile
+	return m.AwaitConfirmationAgain(now)
 }
 
-// AwaitWordAgain begins the wait of AwaitWord anew when the kernel's own resync has ended, because the source cannot have
+// AwaitConfirmationAgain begins the wait of AwaitConfirmation anew when the kernel's own resync has ended, because the source cannot have
 // named it any earlier. It returns the end of that wait, or 0 if we are not waiting.
-func (m *Mirror) AwaitWordAgain(now int64) int64 {
+func (m *Mirror) AwaitConfirmationAgain(now int64) int64 {
 	if m.source == 0 {
 		return 0
 	}
-	m.notBefore = now + wordDelay
+	m.notBefore = now + confirmationDelay
 	if m.lapses {
 		m.notBefore = now + settleTime
 	}
@@ -222,12 +222,12 @@ func (m *Mirror) ReviewSource(upToDate nodes.Set, now int64) (hasEnded bool) {
 	return hasEnded
 }
 
-// ForgetSource ends the wait that AwaitWord has begun, because another resync has changed our disk or is about to.
+// ForgetSource ends the wait that AwaitConfirmation has begun, because another resync has changed our disk or is about to.
 func (m *Mirror) ForgetSource() { m.source, m.lapses = 0, false }
 
 // AwaitsConfirmationFrom reports whether our suspicion of the kernel ends if the source names that kernel. isTarget
 // says that the kernel's disk is Inconsistent.
-func (m *Mirror) AwaitsWordOf(source uint8, isTarget bool, now int64) bool {
+func (m *Mirror) AwaitsConfirmationFrom(source uint8, isTarget bool, now int64) bool {
 	return m.source.Has(int(source)) && (isTarget || now < m.notBefore) && !m.missedLastWrite
 }
 
@@ -238,13 +238,13 @@ func (m *Mirror) NoteWrite(missed bool) {
 
 // NoteFollowing notes whether a suspect kernel and we both follow one Primary with a good disk. The suspicion ends when
 // that has been so for gracePeriod, and the kernel has missed no write. If such a wait begins now, until is its end.
-func (m *Mirror) NoteFollowing(bothFollow bool, now, patience int64) (hasEnded bool, until int64) {
+func (m *Mirror) NoteFollowing(bothFollow bool, now, gracePeriod int64) (hasEnded bool, until int64) {
 	switch {
 	case !bothFollow:
 		m.trustAt = 0
 	case now < m.trustAt:
 	case m.trustAt == 0 || m.missedMeanwhile:
-		m.trustAt, m.missedMeanwhile = now+patience, false
+		m.trustAt, m.missedMeanwhile = now+gracePeriod, false
 		return false, m.trustAt
 	default:
 		m.trustAt = 0

@@ -4,22 +4,22 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/peerreport"
 )
 
 func TestRemedy(t *testing.T) {
 	writer := nodes.Of(2)
 	for _, c := range []struct {
 		name         string
-		mine, theirs standing.Standing
+		mine, theirs peerreport.Report
 		want         Direction
 	}{
-		{"nobody writes", standing.Standing{}, standing.Standing{}, ToPeer},
-		{"we are Primary", standing.Standing{Writers: writer, Flags: standing.Leads | standing.Direct}, standing.Standing{Writers: writer}, ToPeer},
-		{"the kernel is Primary", standing.Standing{Writers: writer, Flags: standing.Direct}, standing.Standing{Writers: writer, Flags: standing.Leads}, FromPeer},
-		{"a third Primary has no disk", standing.Standing{Writers: writer}, standing.Standing{Writers: writer}, ToPeer},
-		{"a third Primary has a disk", standing.Standing{Writers: writer, Flags: standing.Direct}, standing.Standing{Writers: writer}, NoResync},
-		{"a Primary writes to the kernel alone", standing.Standing{}, standing.Standing{Writers: writer}, NoResync},
+		{"nobody writes", peerreport.Report{}, peerreport.Report{}, ToPeer},
+		{"we are Primary", peerreport.Report{Writers: writer, Flags: peerreport.Leads | peerreport.Direct}, peerreport.Report{Writers: writer}, ToPeer},
+		{"the kernel is Primary", peerreport.Report{Writers: writer, Flags: peerreport.Direct}, peerreport.Report{Writers: writer, Flags: peerreport.Leads}, FromPeer},
+		{"a third Primary has no disk", peerreport.Report{Writers: writer}, peerreport.Report{Writers: writer}, ToPeer},
+		{"a third Primary has a disk", peerreport.Report{Writers: writer, Flags: peerreport.Direct}, peerreport.Report{Writers: writer}, NoResync},
+		{"a Primary writes to the kernel alone", peerreport.Report{}, peerreport.Report{Writers: writer}, NoResync},
 	} {
 		if got := new(Mirror).Remedy(&Between{Mine: c.mine, Theirs: c.theirs}, 0); got != c.want {
 			t.Errorf("%s: direction %d, want %d", c.name, got, c.want)
@@ -31,7 +31,7 @@ func TestAKernelThatRefusesIsAskedLessOftenAndNotForEver(t *testing.T) {
 	var m Mirror
 	var b Between
 	var now, pause int64
-	for i := range mostAsks {
+	for i := range maxRequests {
 		if m.Remedy(&b, now) != ToPeer {
 			t.Fatalf("request %d is not made", i)
 		}
@@ -43,11 +43,11 @@ func TestAKernelThatRefusesIsAskedLessOftenAndNotForEver(t *testing.T) {
 		now, pause = next, next-now
 	}
 	if m.Remedy(&b, now) != NoResync {
-		t.Errorf("more than %d requests are made", mostAsks)
+		t.Errorf("more than %d requests are made", maxRequests)
 	}
 }
 
-func TestLowerNodeIsTheSourceWhenADoubtComesBack(t *testing.T) {
+func TestLowerNodeIsTheSourceWhenASuspicionComesBack(t *testing.T) {
 	const copiedAt = 1e9
 	for _, c := range []struct {
 		peerIsLower bool
@@ -66,10 +66,10 @@ func TestLowerNodeIsTheSourceWhenADoubtComesBack(t *testing.T) {
 	}
 }
 
-func TestDoubtThatIsLeftToTheSource(t *testing.T) {
+func TestSuspicionThatIsLeftToTheSource(t *testing.T) {
 	const source = 1
 	var m Mirror
-	end := m.AwaitWord(DoubtForAWhile, source, 0)
+	end := m.AwaitConfirmation(SuspectForAWhile, source, 0)
 	if m.ReviewSource(nodes.Of(source), end-1) || m.Remedy(&Between{}, end-1) != NoResync {
 		t.Error("we do not wait for the source")
 	}
@@ -83,36 +83,36 @@ func TestDoubtThatIsLeftToTheSource(t *testing.T) {
 }
 
 func TestFollowerThatMissesAWriteIsTrustedLater(t *testing.T) {
-	const patience = 10
+	const gracePeriod = 10
 	var m Mirror
-	_, first := m.NoteFollowing(true, 1, patience)
+	_, first := m.NoteFollowing(true, 1, gracePeriod)
 	m.NoteWrite(true)
-	hasEnded, second := m.NoteFollowing(true, first, patience)
-	if hasEnded || second != first+patience {
+	hasEnded, second := m.NoteFollowing(true, first, gracePeriod)
+	if hasEnded || second != first+gracePeriod {
 		t.Fatalf("the wait does not begin again: ended %v, until %d", hasEnded, second)
 	}
-	if hasEnded, _ := m.NoteFollowing(true, second, patience); !hasEnded {
+	if hasEnded, _ := m.NoteFollowing(true, second, gracePeriod); !hasEnded {
 		t.Error("the doubt does not end")
 	}
 }
 
-func TestDoubtAfter(t *testing.T) {
+func TestSuspicionAfter(t *testing.T) {
 	fromKernel, besideWriter := ResyncEnd{SourceIsKernel: true}, ResyncEnd{SourceIsKernel: true, ThirdWrites: true}
 	afterMeeting := ResyncEnd{SourceIsKernel: true, InOneGeneration: true}
 	for _, c := range []struct {
 		name  string
 		end   ResyncEnd
 		third Third
-		want  Doubt
+		want  Suspicion
 	}{
-		{"the source names equal nodes", fromKernel, Third{}, DoubtUnlessNamed},
-		{"the source has just met us", afterMeeting, Third{}, DoubtAnyway},
-		{"the third node is a target too", afterMeeting, Third{IsTarget: true}, DoubtUnlessNamed},
-		{"the source may name nobody", besideWriter, Third{}, DoubtForAWhile},
-		{"the third disk is behind", besideWriter, Third{IsBehind: true}, DoubtAnyway},
-		{"the source is urbd", ResyncEnd{}, Third{}, NoDoubt},
+		{"the source names equal nodes", fromKernel, Third{}, SuspectUnlessNamed},
+		{"the source has just met us", afterMeeting, Third{}, SuspectAnyway},
+		{"the third node is a target too", afterMeeting, Third{IsTarget: true}, SuspectUnlessNamed},
+		{"the source may name nobody", besideWriter, Third{}, SuspectForAWhile},
+		{"the third disk is behind", besideWriter, Third{IsBehind: true}, SuspectAnyway},
+		{"the source is urbd", ResyncEnd{}, Third{}, NoSuspicion},
 	} {
-		if got := new(Mirror).DoubtAfter(c.end, c.third); got != c.want {
+		if got := new(Mirror).SuspicionAfter(c.end, c.third); got != c.want {
 			t.Errorf("%s: doubt %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -121,12 +121,12 @@ func TestDoubtAfter(t *testing.T) {
 func TestKernelThatIsATargetMayBeNamedLate(t *testing.T) {
 	const source = 1
 	var m Mirror
-	late := 2 * m.AwaitWord(DoubtUnlessNamed, source, 0)
-	if !m.AwaitsWordOf(source, true, late) {
+	late := 2 * m.AwaitConfirmation(SuspectUnlessNamed, source, 0)
+	if !m.AwaitsConfirmationFrom(source, true, late) {
 		t.Error("the word does not count during the kernel's resync")
 	}
-	end := m.AwaitWordAgain(late)
-	if !m.AwaitsWordOf(source, false, end-1) || m.AwaitsWordOf(source, false, end) {
+	end := m.AwaitConfirmationAgain(late)
+	if !m.AwaitsConfirmationFrom(source, false, end-1) || m.AwaitsConfirmationFrom(source, false, end) {
 		t.Error("the wait does not begin anew when that resync ends")
 	}
 }

@@ -132,7 +132,7 @@ var searches = []search{
 	{large: true, name: "3: two writes", disks: three, begin: story(cutAB), bounds: budget{promotions: 1, writes: 2, losses: 1}},
 	{large: true, name: "3: voters change", disks: three, begin: story(cutAB), bounds: budget{promotions: 1, writes: 1, leaves: 1, losses: 1}},
 	{large: true, name: "3: a Secondary looks after the voters", disks: three, begin: story(cutAB + "; c loses its vote; b notices that c has gone; b and c connect"),
-		bounds: budget{promotions: 1, writes: 1, tends: 1, joins: 1}},
+		bounds: budget{promotions: 1, writes: 1, maintains: 1, joins: 1}},
 }
 
 // play makes one step that the explorer prints like this. "settle ab" has the nodes a and b report to each

@@ -11,11 +11,11 @@ func (n *Node) Check() error {
 		return errors.New("the node has accepted a record of a term that it has not promised (rule TermPromise)")
 	case n.store.stable.promised > vote.Promised:
 		return errors.New("the node has taken back a promise that it had stored (rule TermPromise)")
-	case vote.Record.Exists() && vote.Record.Lineage != n.newest.Lineage:
+	case vote.Record.Exists() && vote.Record.Incarnation != n.newest.Incarnation:
 		return errors.New("the node's vote is of another incarnation than its newest record (rule EndOfRecord)")
 	case n.newest.before(vote.Record.Position):
 		return errors.New("the node's newest record is older than the one that it has accepted (rule MajorityCommit)")
-	case n.InForce() && n.newest.Lineage == vote.Ended:
+	case n.InForce() && n.newest.Incarnation == vote.Ended:
 		return errors.New("the node goes by an incarnation of the record that has ended (rule EndOfRecord)")
 	case o.claim != 0 && (o.claim.Owner() != n.self || o.claim > vote.Promised):
 		return errors.New("the node claims a term that it has not promised to itself (rule Election)")

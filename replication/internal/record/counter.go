@@ -21,7 +21,7 @@ type Counts struct {
 }
 
 // minLeap exceeds the number of ticks in any daemon's lifetime.
-const leastLeap = 1 << 32
+const minLeap = 1 << 32
 
 // lack reports whether the vote has never had a count that a peer has seen.
 func (c Counts) lack(seen uint64) bool {
@@ -40,16 +40,16 @@ type Counters struct {
 type OwnCounter struct {
 	Identity Identity
 	Counts
-	Kept Term
-	Has  Position
+	StoredPromise Term
+	StoredRecord  Position
 }
 
 // LoadCounters gives a node that has just been started its stored counters. A vote that is older than the counters say
 // was rolled back without them, and counts as lost.
-func (n *Node) Recall(stored *Counters) {
+func (n *Node) LoadCounters(stored *Counters) {
 	n.counters = *stored
 	own, vote := &stored.Own, &n.vote
-	if own.Identity == vote.Identity && (vote.Promised < own.Kept || vote.Record.Exists() && vote.Record.before(own.Has)) {
+	if own.Identity == vote.Identity && (vote.Promised < own.StoredPromise || vote.Record.Exists() && vote.Record.before(own.StoredRecord)) {
 		n.giveUpVote()
 	}
 }
@@ -63,7 +63,7 @@ func (n *Node) Counters(countsUp bool) Counters {
 		if n.hasCounted {
 			next.Latest++
 		} else {
-			to := next.Latest + leastLeap + mix(n.seed)%leastLeap
+			to := next.Latest + minLeap + mix(n.seed)%minLeap
 			next = Counts{Latest: to, LeapFrom: next.Latest, LeapTo: to}
 		}
 		c.Own = OwnCounter{stable.identity, next, stable.promised, stable.position}
@@ -80,7 +80,7 @@ func (n *Node) CounterStored(own OwnCounter) {
 // HasUncountedVote reports whether the stored vote has changed since its counter was last incremented.
 func (n *Node) HasUncountedVote() bool {
 	own, stable := &n.counters.Own, &n.store.stable
-	return n.InForce() && (own.Identity != stable.identity || own.Kept != stable.promised || own.Has != stable.position)
+	return n.InForce() && (own.Identity != stable.identity || own.StoredPromise != stable.promised || own.StoredRecord != stable.position)
 }
 
 // Seen returns the highest counter that a peer has reported.
@@ -95,7 +95,7 @@ func (n *Node) countsOf(id Identity) Counts {
 }
 
 // compareCounters compares the counters in a report with ours. It reports whether the peer's vote was rolled back.
-func (n *Node) compareCounters(peer int, r *Report) (isSetBack bool) {
+func (n *Node) compareCounters(peer int, r *Report) (isRolledBack bool) {
 	if r.Seen.Identity == n.vote.Identity && n.countsOf(n.vote.Identity).lack(r.Seen.Count) && n.obeys(ruleVoteCounter) {
 		n.giveUpVote()
 	}

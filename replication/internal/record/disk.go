@@ -16,11 +16,11 @@ type Disk struct {
 type DiskFacts struct {
 	Gen uint64 // Its generation on stable storage, or 0 if no disk is attached.
 
-	IsNew           bool // That generation has no ancestor.
-	StemsFromRecord bool // It descends from the Gen of the newest record.
-	StemsFromVote   bool // It descends from the Gen of Node.Remembered.
+	IsNew              bool // That generation has no ancestor.
+	DescendsFromRecord bool // It descends from the Gen of the newest record.
+	DescendsFromVote   bool // It descends from the Gen of Node.Remembered.
 
-	IsDoubted bool // It was restored from an image, and an absent disk may have later writes (rule DiskRollback).
+	IsSuspect bool // It was restored from an image, and an absent disk may have later writes (rule DiskRollback).
 
 	Alike nodes.Set // The connected nodes whose disk has that generation, this one included.
 	Apart nodes.Set // The nodes that the meta data call Outdated, or behind that generation.
@@ -41,7 +41,7 @@ type ownDisk struct {
 	// an old copy then.
 	outranVote bool
 
-	isDoubted bool // DiskFacts.IsDoubted of the last step.
+	isSuspect bool // DiskFacts.IsSuspect of the last step.
 }
 
 // Remembered returns what the vote remembers of the node's disk.
@@ -54,50 +54,50 @@ func (n *Node) followDisk(f *Facts) {
 	if d.Gen == 0 || own.attachedIn == 0 {
 		*own = ownDisk{attachedIn: d.Gen, hasMet: d.Gen != 0 && n.vote.Disk.Apart&^d.Apart != 0}
 	}
-	own.startsOver, own.outranVote, own.isDoubted = false, false, d.IsDoubted
+	own.startsOver, own.outranVote, own.isSuspect = false, false, d.IsSuspect
 	if d.Gen == 0 || !n.InForce() {
 		return
 	}
 	self := nodes.Of(n.self)
-	isSure := (f.Mesh|d.Unconfigured)&^n.peers.heard&^self == 0 || n.Elected()
-	own.hasMet = own.hasMet && !isSure && n.newest.Voters == self
-	own.outranVote = own.hasMet || !isSure && d.StemsFromRecord && !n.newest.Names(d.Gen)
+	hasHeardAll := (f.Mesh|d.Unconfigured)&^n.peers.heard&^self == 0 || n.Elected()
+	own.hasMet = own.hasMet && !hasHeardAll && n.newest.Voters == self
+	own.outranVote = own.hasMet || !hasHeardAll && d.DescendsFromRecord && !n.newest.Names(d.Gen)
 	switch {
-	case n.diskWasSetBack(d) && n.vote.Disk.Gen == 0:
+	case n.diskWasRolledBack(d) && n.vote.Disk.Gen == 0:
 		own.startsOver = IsMajority(d.Alike, n.newest.Voters) // At most one voter is a tie-breaker.
-	case n.diskWasSetBack(d):
+	case n.diskWasRolledBack(d):
 		own.startsOver = n.vote.Disk.Among&^d.Alike == 0
 	case own.hasMet: // The suspicion has to outlast a restart.
 	case d.Gen != n.newest.Next: // The record that takes Next as its Gen is stored anyway, so this costs no write.
 		among := f.Disks
-		if !n.IsCurrent(d.Gen, d.StemsFromRecord) || !n.HasMajority(f.Members) {
+		if !n.IsCurrent(d.Gen, d.DescendsFromRecord) || !n.HasMajority(f.Members) {
 			among |= n.vote.Disk.Among // A disk that was taken away may be the only one with the last writes.
 		}
 		n.vote.Disk = Disk{Gen: d.Gen, Among: among, Apart: d.Apart.If(n.newest.Voters == self)}
 	}
 }
 
-// diskWasSetBack reports whether the disk lacks a generation that it has had. A disk that is merely old was not set
+// diskWasRolledBack reports whether the disk lacks a generation that it has had. A disk that is merely old was not set
 // back, and neither was one that has been synchronised since its attach. If the vote has never seen the disk, only new
 // meta data count.
-func (n *Node) diskWasSetBack(d *DiskFacts) bool {
+func (n *Node) diskWasRolledBack(d *DiskFacts) bool {
 	switch had := n.vote.Disk.Gen; {
-	case d.Gen != n.disk.attachedIn || n.newest.Names(d.Gen) || d.StemsFromRecord:
+	case d.Gen != n.disk.attachedIn || n.newest.Names(d.Gen) || d.DescendsFromRecord:
 		return false
 	case had == 0:
 		return d.IsNew
 	default:
-		return d.Gen != had && !d.StemsFromVote
+		return d.Gen != had && !d.DescendsFromVote
 	}
 }
 
 // SuspectsVote reports whether this node is the only voter of a record that is older than its disk (rule OldVote). The
 // other nodes may have made newer records long ago. With more voters the rule is not needed, because an election then
 // gets the newest record from another voter (rule Election).
-func (n *Node) DoubtsVote() bool {
+func (n *Node) SuspectsVote() bool {
 	return n.disk.outranVote && n.newest.Voters == nodes.Of(n.self) && n.obeys(ruleOldVote)
 }
 
 // abstains reports whether the node's vote cannot be relied on for now. A suspect disk may seem current although it
 // lacks writes, so its node gives no quorum and promises no term.
-func (n *Node) abstains() bool { return n.DoubtsVote() || n.disk.isDoubted }
+func (n *Node) abstains() bool { return n.SuspectsVote() || n.disk.isSuspect }

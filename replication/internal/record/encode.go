@@ -60,7 +60,7 @@ func (c *coder) flag(v *bool) {
 
 // code encodes or decodes the fields of a record, except for those about two Primaries.
 func (r *Record) code(c *coder) {
-	c.u64(&r.Lineage)
+	c.u64(&r.Incarnation)
 	r.Position.code(c)
 	c.u8(&r.Primary)
 	c.u64(&r.Gen)
@@ -97,8 +97,8 @@ func (r *Report) code(c *coder, p *packet) {
 	c.u64(&p.serial)
 	c.u32((*uint32)(&r.Identity))
 	c.u64((*uint64)(&r.Promised))
-	c.u64((*uint64)(&r.Kept))
-	r.Has.code(c)
+	c.u64((*uint64)(&r.StoredPromise))
+	r.StoredRecord.code(c)
 	c.u64(&p.reserved)
 	r.Newest.code(c)
 	c.u64((*uint64)(&r.Claims))

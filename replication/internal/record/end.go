@@ -10,11 +10,11 @@ type Reason uint8
 
 // Reasons.
 const (
-	NoReason Reason = iota // The record stays.
-	Obstacle               // The options or a peer allow no record.
-	Fencing                // The Primary goes on with a minority of the voters, because a handler has fenced a peer.
-	SetBack                // All disks were rolled back to the same generation, or have new meta data.
-	LeftOver               // Only our vote has this record. It is dropped, and no end is announced.
+	NoReason   Reason = iota // The record stays.
+	Obstacle                 // The options or a peer allow no record.
+	Fencing                  // The Primary goes on with a minority of the voters, because a handler has fenced a peer.
+	RolledBack               // All disks were rolled back to the same generation, or have new meta data.
+	LeftOver                 // Only our vote has this record. It is dropped, and no end is announced.
 )
 
 // Surroundings are what rule EndOfRecord needs to know about the rest of the node.
@@ -37,18 +37,18 @@ type Surroundings struct {
 
 // Ending is the state that a node keeps for rule EndOfRecord. It is kept in memory only.
 type Ending struct {
-	doubts  bool     // The record seems to need a repair, and we have asked the peers for their status reports.
-	doubted Position // The record about which we have asked them.
+	hasAsked   bool     // The record seems to need a repair, and we have asked the peers for their status reports.
+	askedAbout Position // The record about which we have asked them.
 }
 
 // IsRepair reports whether the reason rests on the status reports of the peers. Those may be older than the record, because
 // reports overtake status reports, and a connection may have broken unnoticed. The caller therefore ends the record for
 // such a reason only if all peers have answered its last question.
-func (r Reason) IsRepair() bool { return r == SetBack || r == LeftOver }
+func (r Reason) IsRepair() bool { return r == RolledBack || r == LeftOver }
 
 // Evaluate returns the reason for which the record of n has to end. If ask is true, the caller must first ask all peers
 // for a new status report. That happens once for each record that seems to need a repair.
-func (e *Ending) Judge(n *Node, s *Surroundings) (why Reason, ask bool) {
+func (e *Ending) Evaluate(n *Node, s *Surroundings) (why Reason, ask bool) {
 	isActive := s.Members != 0 || s.InUse || s.Candidate // A node that is alone may be in the middle of being configured.
 	switch {
 	case !n.InForce():
@@ -61,15 +61,15 @@ func (e *Ending) Judge(n *Node, s *Surroundings) (why Reason, ask bool) {
 		return Fencing, false
 	}
 	why = n.needForRepair(s)
-	wasAsked := e.doubts && e.doubted == n.newest.Position
-	e.doubts, e.doubted = why != NoReason, n.newest.Position
-	return why, e.doubts && !wasAsked
+	wasAsked := e.hasAsked && e.askedAbout == n.newest.Position
+	e.hasAsked, e.askedAbout = why != NoReason, n.newest.Position
+	return why, e.hasAsked && !wasAsked
 }
 
 // needForRepair says why the record has nothing left to protect. Lost votes are no reason, and neither is the lack of
 // a current disk: the last writes may be on a disk that is merely out of sight.
 func (n *Node) needForRepair(s *Surroundings) Reason {
-	foreign, otherDisks := n.ofOtherLineages(s.Members), s.Disks&^nodes.Of(n.self)
+	foreign, otherDisks := n.ofOtherIncarnations(s.Members), s.Disks&^nodes.Of(n.self)
 	switch {
 	case s.Replaced: // Without the record we would go on as Primary (rule ReplacedPrimary).
 	case !s.InUse && IsMajority(foreign, n.newest.Voters):
@@ -78,7 +78,7 @@ func (n *Node) needForRepair(s *Surroundings) Reason {
 	case !s.InUse && otherDisks != 0 && otherDisks&^foreign == 0:
 		return LeftOver
 	case n.reachesMostVoters(s.Members) && n.allStartOver(s.Disks):
-		return SetBack
+		return RolledBack
 	}
 	return NoReason
 }
@@ -97,10 +97,10 @@ func (n *Node) allStartOver(disks nodes.Set) bool {
 
 // ofOtherIncarnations returns those of the given peers whose record is neither of our incarnation nor known to have
 // ended.
-func (n *Node) ofOtherLineages(peers nodes.Set) (foreign nodes.Set) {
+func (n *Node) ofOtherIncarnations(peers nodes.Set) (foreign nodes.Set) {
 	peers.Each(func(peer int) {
-		theirs := n.peers.lineages[peer]
-		foreign = with(foreign, peer, theirs != 0 && theirs != n.newest.Lineage && theirs != n.vote.Ended)
+		theirs := n.peers.incarnations[peer]
+		foreign = with(foreign, peer, theirs != 0 && theirs != n.newest.Incarnation && theirs != n.vote.Ended)
 	})
 	return foreign
 }

@@ -28,7 +28,9 @@ func newEndCase(changes ...endChange) *endCase {
 	return c
 }
 
-func (c *endCase) judge() (why Reason, ask bool) { return c.ending.Judge(&c.node, &c.Surroundings) }
+func (c *endCase) evaluate() (why Reason, ask bool) {
+	return c.ending.Evaluate(&c.node, &c.Surroundings)
+}
 
 func noRecord(c *endCase)          { c.node.End() }
 func obstacle(c *endCase)          { c.HasObstacle = true }
@@ -44,8 +46,8 @@ func bLostItsVote(c *endCase)      { c.node.peers.identities[1]++ }
 func cLostItsVote(c *endCase)      { c.node.peers.identities[2]++ }
 func aWasSetBack(c *endCase)       { c.node.disk.startsOver = true }
 func peersWereSetBack(c *endCase)  { c.node.peers.startOver = nodes.Of(1, 2) }
-func bHasAnotherRecord(c *endCase) { c.node.peers.lineages[1]++ }
-func cHasAnotherRecord(c *endCase) { c.node.peers.lineages[2]++ }
+func bHasAnotherRecord(c *endCase) { c.node.peers.incarnations[1]++ }
+func cHasAnotherRecord(c *endCase) { c.node.peers.incarnations[2]++ }
 func cIsAClient(c *endCase)        { c.Disks = nodes.Of(0, 1) }
 func noCurrentDisk(c *endCase)     { c.CurrentDisk = false }
 func aDiskIsAway(c *endCase)       { c.AllDisks = false }
@@ -86,7 +88,7 @@ func TestWhenARecordEnds(t *testing.T) {
 		{"two of three votes are lost", changes{bLostItsVote, cLostItsVote}, NoReason},
 		{"no disk is current", changes{noCurrentDisk}, NoReason},
 
-		{"all disks were set back", changes{allWereSetBack}, SetBack},
+		{"all disks were set back", changes{allWereSetBack}, RolledBack},
 		{"only our disk was set back", changes{noCurrentDisk, aWasSetBack}, NoReason},
 		{"only the other disks were set back", changes{noCurrentDisk, peersWereSetBack}, NoReason},
 		{"the connected disks were set back, and a disk is away", changes{allWereSetBack, aDiskIsAway}, NoReason},
@@ -99,7 +101,7 @@ func TestWhenARecordEnds(t *testing.T) {
 		{"one voter has another record", changes{secondary, bHasAnotherRecord, cIsAClient}, NoReason},
 		{"the other disk has another record, and no disk is current", changes{secondary, bHasAnotherRecord, cIsAClient, noCurrentDisk}, LeftOver},
 	} {
-		why, ask := newEndCase(row.changes...).judge()
+		why, ask := newEndCase(row.changes...).evaluate()
 		if why != row.want || ask != row.want.IsRepair() {
 			t.Errorf("%s: the reason is %d and ask is %v, want %d and %v", row.when, why, ask, row.want, row.want.IsRepair())
 		}
@@ -121,7 +123,7 @@ func TestPeersAreAskedOnceForEachRecord(t *testing.T) {
 		{"that disk has gone again", noCurrentDisk, true},
 	} {
 		step.change(c)
-		if _, ask := c.judge(); ask != step.want {
+		if _, ask := c.evaluate(); ask != step.want {
 			t.Errorf("%s: ask is %v", step.what, ask)
 		}
 	}

@@ -94,7 +94,7 @@ func (n *Node) dropLease() {
 
 // collectLease makes the lease valid when a majority has granted it. It counts from the time of the request.
 func (n *Node) collectLease() {
-	if l := &n.lease; l.ask != 0 && n.carry(&n.newest, l.grants|nodes.Of(n.self)) {
+	if l := &n.lease; l.ask != 0 && n.formMajority(&n.newest, l.grants|nodes.Of(n.self)) {
 		l.validUntil = l.askedAt + leaseUsed
 	}
 }

@@ -17,7 +17,7 @@ func (n *Node) ConfiguredOn(peers nodes.Set) (set nodes.Set) {
 
 // Blockers are the nodes that keep a first record from being made (rule FirstRecord). A node is in the first set that
 // applies to it.
-type Hindrances struct {
+type Blockers struct {
 	Absent   nodes.Set // They are not connected.
 	Unfit    nodes.Set // Their options, or one of their other peers, allow no record.
 	Unlike   nodes.Set // They have other nodes in their configuration than we have.
@@ -26,8 +26,8 @@ type Hindrances struct {
 
 // Blockers returns the nodes that prevent a first record. members are the connected peers, and mesh is all configured
 // nodes.
-func (n *Node) Hindrances(mesh, members nodes.Set) Hindrances {
-	h := Hindrances{Absent: mesh &^ members &^ nodes.Of(n.self), Unstored: with(0, n.self, n.store.broken)}
+func (n *Node) Blockers(mesh, members nodes.Set) Blockers {
+	h := Blockers{Absent: mesh &^ members &^ nodes.Of(n.self), Unstored: with(0, n.self, n.store.broken)}
 	members.Each(func(peer int) {
 		switch theirs := nodes.Set(n.peers.meshes[peer]); {
 		case theirs == 0:

@@ -23,24 +23,24 @@ type Node struct {
 	counters   Counters
 	hasCounted bool // The vote's counter has been incremented since the start.
 
-	fits bool      // Facts.Fits of the last step.
-	mesh nodes.Set // Facts.Mesh of the last step.
+	allowsRecord bool      // Facts.Fits of the last step.
+	mesh         nodes.Set // Facts.Mesh of the last step.
 
 	without rule // Only the explorer sets this, to show that each safety rule is needed.
 }
 
 // peers is what the connected nodes have last reported.
 type peers struct {
-	heard      nodes.Set // They have reported on their present connection.
-	serve      nodes.Set // They are Primary, or about to be.
-	free       nodes.Set // They would promise us a term.
-	broken     nodes.Set // They cannot store their vote.
-	startOver  nodes.Set // Their disk was rolled back like all others.
-	lineages   [maxNodes]uint64
-	identities [maxNodes]Identity
-	claims     [maxNodes]Term
-	asks       [maxNodes]uint32
-	meshes     [maxNodes]uint32
+	heard        nodes.Set // They have reported on their present connection.
+	serve        nodes.Set // They are Primary, or about to be.
+	free         nodes.Set // They would promise us a term.
+	broken       nodes.Set // They cannot store their vote.
+	startOver    nodes.Set // Their disk was rolled back like all others.
+	incarnations [maxNodes]uint64
+	identities   [maxNodes]Identity
+	claims       [maxNodes]Term
+	asks         [maxNodes]uint32
+	meshes       [maxNodes]uint32
 }
 
 // Wish is the role that a node wants to have.
@@ -48,18 +48,18 @@ type Wish uint8
 
 // Wishes.
 const (
-	Follow Wish = iota // It is Secondary, and another node may be Primary.
-	Tend               // It is Secondary, and knows of no Primary: it may bring the voters up to date.
-	Rise               // It is being promoted.
-	Stay               // It is Primary, or was so until its daemon was replaced.
+	Follow        Wish = iota // It is Secondary, and another node may be Primary.
+	Maintain                  // It is Secondary, and knows of no Primary: it may bring the voters up to date.
+	BecomePrimary             // It is being promoted.
+	StayPrimary               // It is Primary, or was so until its daemon was replaced.
 )
 
 // Facts are what the rules need to know about the rest of the node.
 type Facts struct {
-	Now  int64 // Nanoseconds on a clock that never goes back.
-	Wish Wish
-	Fits bool      // The options allow records.
-	Mesh nodes.Set // All configured nodes, this one included.
+	Now          int64 // Nanoseconds on a clock that never goes back.
+	Wish         Wish
+	AllowsRecord bool      // The options allow records.
+	Mesh         nodes.Set // All configured nodes, this one included.
 
 	// Shown is the generation that applications see. It is 0 unless that generation is current (rule CurrentData), and
 	// stable on all disks that get the writes. Of a Secondary it is the generation of all disks, or 0.
@@ -130,7 +130,7 @@ func (n *Node) takeNewIdentity() {
 
 // Step applies the rules. It must be called after anything has changed that the rules read.
 func (n *Node) Step(f *Facts) {
-	n.fits, n.mesh = f.Fits, f.Mesh
+	n.allowsRecord, n.mesh = f.AllowsRecord, f.Mesh
 	n.pair.wish, n.pair.mayJoin, n.pair.unmet = f.Wish, f.MayJoin, n.peers.heard&^f.Members
 	n.endLease(f.Now)
 	n.followDisk(f)
@@ -144,7 +144,7 @@ func (n *Node) Step(f *Facts) {
 
 // NextTimer returns the time at which Step has something to do, or 0.
 func (n *Node) NextTimer() (at int64) {
-	for _, t := range [...]int64{n.lease.toOwner.until, n.lease.toSecond.until, n.store.retryAt, n.owner.restsUntil, n.restEnds()} {
+	for _, t := range [...]int64{n.lease.toOwner.until, n.lease.toSecond.until, n.store.retryAt, n.owner.backoffUntil, n.yieldEnds()} {
 		if t != 0 && (at == 0 || t < at) {
 			at = t
 		}
@@ -164,12 +164,12 @@ func (n *Node) HasNews() bool { return n.InForce() || n.vote.Ended != 0 }
 // End gives up the record, and has all other nodes do so when they hear of it (rule EndOfRecord).
 func (n *Node) End() {
 	if n.InForce() {
-		n.vote.Ended = n.newest.Lineage
-		n.dropLineage()
+		n.vote.Ended = n.newest.Incarnation
+		n.dropIncarnation()
 	}
 }
 
-func (n *Node) dropLineage() {
+func (n *Node) dropIncarnation() {
 	n.vote.Record, n.vote.Disk = Record{}, Disk{}
 	n.setNewest(&Record{})
 	n.stopBeside()
@@ -201,7 +201,7 @@ func (n *Node) votesIn(r *Record, set nodes.Set) (votes nodes.Set) {
 }
 
 // formMajority reports whether the given nodes are a majority of a record's voters.
-func (n *Node) carry(r *Record, set nodes.Set) bool {
+func (n *Node) formMajority(r *Record, set nodes.Set) bool {
 	return IsMajority(n.votesIn(r, set)|n.standsIn(r, set), r.Voters)
 }
 
@@ -211,7 +211,9 @@ func (n *Node) working(members nodes.Set) nodes.Set {
 }
 
 // HasMajority reports whether this node and the given peers are a majority of the newest record's voters.
-func (n *Node) HasMajority(members nodes.Set) bool { return n.carry(&n.newest, n.working(members)) }
+func (n *Node) HasMajority(members nodes.Set) bool {
+	return n.formMajority(&n.newest, n.working(members))
+}
 
 // Present returns the voters that count among this node and the given peers.
 func (n *Node) Present(members nodes.Set) nodes.Set { return n.votesIn(&n.newest, n.working(members)) }

@@ -11,15 +11,15 @@ type owner struct {
 	serves   bool // We are Primary or about to be, and voters that follow us promise nobody else a term.
 	proposes bool // We have proposed a record in this term. The last one is Node.newest.
 
-	rises  bool // Our records name us as Primary, and our promotion has not ended yet.
-	former former
+	isPromoting bool // Our records name us as Primary, and our promotion has not ended yet.
+	former      former
 
 	promised nodes.Set // These peers have our term on stable storage.
 	accepted nodes.Set // These have our last record on stable storage.
 	loyal    nodes.Set // These follow us (rule Loyalty).
 
-	counted    counted
-	restsUntil int64 // A Secondary that has lost its term asks for no other before this time.
+	counted      counted
+	backoffUntil int64 // A Secondary that has lost its term asks for no other before this time.
 }
 
 // former has the Primaries that the record named before it named us.
@@ -39,12 +39,12 @@ type counted struct {
 
 // backoffAfterLoss, in nanoseconds, keeps two Secondaries from taking the term from each other for ever. The backoff
 // grows with the node-id, so that they do not ask again at the same time.
-const restAfterLoss = 50e6
+const backoffAfterLoss = 50e6
 
 // loseTerm gives up a term because there is a higher one (rule PreVote).
 func (n *Node) loseTerm(now int64) {
 	if n.dropClaim(); !n.owner.serves {
-		n.owner.restsUntil = now + restAfterLoss*int64(1+n.self)
+		n.owner.backoffUntil = now + backoffAfterLoss*int64(1+n.self)
 	}
 }
 
@@ -52,22 +52,22 @@ func (n *Node) loseTerm(now int64) {
 func (n *Node) dropClaim() {
 	o := &n.owner
 	n.withdraw()
-	*o = owner{serves: o.serves, restsUntil: o.restsUntil}
+	*o = owner{serves: o.serves, backoffUntil: o.backoffUntil}
 	n.dropLease()
 }
 
 // nameSelf makes r a record that names this node as Primary.
 func (n *Node) nameSelf(r *Record, wish Wish) {
 	o := &n.owner
-	o.rises, o.former, o.serves = wish == Rise, former{r.Primary, r.Second, r.Pairing}, true
+	o.isPromoting, o.former, o.serves = wish == BecomePrimary, former{r.Primary, r.Second, r.Pairing}, true
 	n.keepPartner(r, wish)
-	r.Primary, n.pair.restarted, n.pair.restsTill = uint8(n.self), false, 0
+	r.Primary, n.pair.restarted, n.pair.yieldsUntil = uint8(n.self), false, 0
 }
 
 // withdraw takes back a promotion that has not come about, so that the former Primary may go on (rule Withdrawal). The
 // record need not count: what it says is true, whoever hears of it.
 func (n *Node) withdraw() {
-	if o := &n.owner; o.rises && n.newest.Term == o.claim {
+	if o := &n.owner; o.isPromoting && n.newest.Term == o.claim {
 		r := n.newest
 		r.Number++
 		r.Primary, r.Second, r.Pairing, o.serves = o.former.primary, o.former.second, o.former.pairing, false
@@ -84,27 +84,27 @@ func (n *Node) resign() {
 // followWish decides whether the node serves, and whether it needs a term.
 func (n *Node) followWish(f *Facts) {
 	o := &n.owner
-	if f.Now >= o.restsUntil {
-		o.restsUntil = 0
+	if f.Now >= o.backoffUntil {
+		o.backoffUntil = 0
 	}
-	o.rises = o.rises && f.Wish != Stay
+	o.isPromoting = o.isPromoting && f.Wish != StayPrimary
 	if o.claim != 0 && n.highest > o.claim && n.obeys(ruleTermPromise) {
 		n.loseTerm(f.Now)
 	}
 	n.followPartner(f.Now)
 	switch {
 	case n.workBeside(f):
-	case f.Wish == Stay && n.yields(f):
+	case f.Wish == StayPrimary && n.yields(f):
 		if o.serves || !n.mayTakeOver() {
 			n.resign()
 		}
-	case f.Wish == Stay && !n.Replaced():
+	case f.Wish == StayPrimary && !n.Replaced():
 		if o.serves = true; !n.InForce() && !n.mayFound(f) {
 			n.dropClaim()
 		}
-	case f.Wish == Rise && n.InForce() && n.hosts() == 0:
+	case f.Wish == BecomePrimary && n.InForce() && n.hosts() == 0:
 		o.serves = o.proposes && o.serves
-	case f.Wish == Tend && !o.serves && n.mayTend(f):
+	case f.Wish == Maintain && !o.serves && n.mayMaintain(f):
 	default:
 		n.resign()
 	}
@@ -123,15 +123,15 @@ func (n *Node) mayFound(f *Facts) bool {
 	for rest := f.Members &^ n.peers.broken; rest != 0; rest &= rest - 1 {
 		all = with(all, lowest(rest), n.peers.meshes[lowest(rest)] == uint32(f.Mesh))
 	}
-	return f.Fits && !n.store.broken && count(f.Mesh) > 1 && all == f.Mesh
+	return f.AllowsRecord && !n.store.broken && count(f.Mesh) > 1 && all == f.Mesh
 }
 
-// mayTend reports whether this Secondary is the one to make a first record, or to bring the voters up to date (rule
+// mayMaintain reports whether this Secondary is the one to make a first record, or to bring the voters up to date (rule
 // Maintenance).
-func (n *Node) mayTend(f *Facts) bool {
+func (n *Node) mayMaintain(f *Facts) bool {
 	spareOthers := f.Spare &^ nodes.Of(n.self) // A node that is to be dropped may not know so.
 	switch {
-	case n.owner.restsUntil != 0 || n.PeerServes():
+	case n.owner.backoffUntil != 0 || n.PeerServes():
 		return false
 	case !n.InForce():
 		return f.Shown != 0 && lowest(f.Disks) == n.self && n.mayFound(f)
@@ -166,12 +166,12 @@ func (n *Node) wantsTerm(f *Facts) bool {
 	switch o := &n.owner; {
 	case o.serves:
 		return n.InForce() || n.mayFound(f)
-	case o.restsUntil != 0:
+	case o.backoffUntil != 0:
 		return false
-	case f.Wish == Rise:
+	case f.Wish == BecomePrimary:
 		return n.InForce() && n.hosts() == 0
-	case f.Wish == Tend:
-		return n.mayTend(f)
+	case f.Wish == Maintain:
+		return n.mayMaintain(f)
 	}
 	return n.mayTakeOver() && n.HasMajority(f.Members) // Otherwise it would yield again as soon as it has won.
 }
@@ -183,7 +183,7 @@ func (n *Node) couldWin(f *Facts) bool {
 	if !n.InForce() {
 		return n.mayPromise(n.self) && willing&f.Mesh == f.Mesh
 	}
-	return n.mayPromise(n.self) && n.carry(&n.newest, willing)
+	return n.mayPromise(n.self) && n.formMajority(&n.newest, willing)
 }
 
 // proposeFirst proposes the first record of a term when the election is won. That record repeats the highest one that
@@ -195,16 +195,16 @@ func (n *Node) proposeFirst(f *Facts) {
 	}
 	promised := o.promised | nodes.Of(n.self)
 	switch {
-	case f.Wish == Stay && n.awaitsPartner():
+	case f.Wish == StayPrimary && n.awaitsPartner():
 		return
-	case r.Exists() && (n.carry(&r, promised) || !n.obeys(ruleElection)):
+	case r.Exists() && (n.formMajority(&r, promised) || !n.obeys(ruleElection)):
 	case !r.Exists() && promised&f.Mesh == f.Mesh && f.Shown != 0:
-		r = Record{Lineage: mix(n.seed^uint64(o.claim)) | 1, Primary: Nobody, Gen: f.Shown}
+		r = Record{Incarnation: mix(n.seed^uint64(o.claim)) | 1, Primary: Nobody, Gen: f.Shown}
 		n.enrol(&r, firstVoters(f))
 	default:
 		return
 	}
-	if f.Wish != Tend {
+	if f.Wish != Maintain {
 		n.nameSelf(&r, f.Wish)
 	}
 	r.Position = Position{Term: o.claim}
@@ -224,7 +224,7 @@ func (n *Node) lastCounts() bool {
 		return true
 	}
 	accepted := with(o.accepted, n.self, n.store.stable.position == r.Position)
-	return n.carry(r, accepted) || accepted != 0 && !n.obeys(ruleMajorityCommit)
+	return n.formMajority(r, accepted) || accepted != 0 && !n.obeys(ruleMajorityCommit)
 }
 
 // proposeNext proposes one change, if any is due. The record before it counts (rule OneAtATime).
@@ -232,15 +232,15 @@ func (n *Node) proposeNext(f *Facts) {
 	r := n.newest
 	stable, fresh := n.generations(f)
 	switch {
-	case f.Wish >= Rise && int(r.Primary) != n.self: // We own the term for the maintenance of the voters, and are being promoted now.
+	case f.Wish >= BecomePrimary && int(r.Primary) != n.self: // We own the term for the maintenance of the voters, and are being promoted now.
 		n.nameSelf(&r, f.Wish)
-	case f.Wish == Stay && stable != 0 && stable != r.Gen:
+	case f.Wish == StayPrimary && stable != 0 && stable != r.Gen:
 		r.Gen, r.Next = stable, 0
-	case f.Wish == Stay && stable != 0 && fresh != 0 && (r.Next == 0 || r.Next != fresh && !n.obeys(ruleAgreeFirst)):
+	case f.Wish == StayPrimary && stable != 0 && fresh != 0 && (r.Next == 0 || r.Next != fresh && !n.obeys(ruleAgreeFirst)):
 		r.Next = fresh
-	case f.Wish == Stay && n.changeSecond(&r):
+	case f.Wish == StayPrimary && n.changeSecond(&r):
 	case !n.partnerAgrees() || !n.changeVoters(&r, f):
-		n.owner.serves = n.owner.serves || f.Wish == Rise
+		n.owner.serves = n.owner.serves || f.Wish == BecomePrimary
 		return
 	}
 	r.Number++
@@ -304,8 +304,8 @@ func (n *Node) Awaited() nodes.Set {
 // Settled reports whether the node has nothing to propose, and its last record counts.
 func (n *Node) Settled(f *Facts) bool {
 	_, due := n.voterToChange(f)
-	if f.Wish < Rise {
-		return f.Wish != Tend || !due && (n.owner.claim == 0 || n.owner.proposes && n.lastCounts())
+	if f.Wish < BecomePrimary {
+		return f.Wish != Maintain || !due && (n.owner.claim == 0 || n.owner.proposes && n.lastCounts())
 	}
 	return n.Elected() && n.owner.counted.number == n.newest.Number && (!due || n.pair.beside != 0)
 }

@@ -36,9 +36,9 @@ func (w *world) endFaults() {
 // keepOneCandidate lets all promotions but one fail, as a transaction does among connected nodes. Here two candidates
 // could outbid each other for ever, because the rests of rule PreVote all end at the same time.
 func (w *world) keepOneCandidate() {
-	first := slices.IndexFunc(w.nodes[:], func(m machine) bool { return m.wish == Rise })
+	first := slices.IndexFunc(w.nodes[:], func(m machine) bool { return m.wish == BecomePrimary })
 	for i := first + 1; i < size; i++ {
-		if m := &w.nodes[i]; m.wish == Rise {
+		if m := &w.nodes[i]; m.wish == BecomePrimary {
 			m.wish, m.mayJoin = Follow, false
 			w.settle(i)
 		}
@@ -54,7 +54,7 @@ func (w *world) waiting() nodes.Set {
 		if !m.rules.HasMajority(m.linked) {
 			return 0 // Too many votes are lost, and the core ends such a record.
 		}
-		primaries, candidates = with(primaries, i, m.rules.stays()), with(candidates, i, m.wish == Rise)
+		primaries, candidates = with(primaries, i, m.rules.stays()), with(candidates, i, m.wish == BecomePrimary)
 		leading = with(leading, i, m.rules.Leads(m.linked))
 	}
 	if primaries == 0 && leading == 0 {
@@ -82,9 +82,9 @@ func (w *world) checkTwoDisks(n *Node) {
 	if w.disks != twoAndOne || w.diskLostVote || w.clientDropsAll || w.admin != (admin{}) || n.without != 0 || !n.InForce() {
 		return
 	}
-	judge := Node{self: 0, vote: w.nodes[0].rules.vote}
-	judge.peers.identities[1] = w.nodes[1].rules.vote.Identity
-	if !judge.carry(n.Newest(), twoAndOne) {
+	evaluate := Node{self: 0, vote: w.nodes[0].rules.vote}
+	evaluate.peers.identities[1] = w.nodes[1].rules.vote.Identity
+	if !evaluate.formMajority(n.Newest(), twoAndOne) {
 		panic(violation("two disks with their votes are no majority"))
 	}
 }

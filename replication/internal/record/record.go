@@ -65,7 +65,7 @@ func (p Position) before(o Position) bool {
 
 // Record is what the nodes of a volume agree on. The zero Record stands for none.
 type Record struct {
-	Lineage uint64 // A random ID that the first record gets, and all its successors keep.
+	Incarnation uint64 // A random ID that the first record gets, and all its successors keep.
 	Position
 	Primary uint8  // The node that was promoted last, or Nobody.
 	Gen     uint64 // A disk of this generation has every answered write.
@@ -80,7 +80,7 @@ type Record struct {
 }
 
 // Exists reports whether r is a record, and not the zero value.
-func (r *Record) Exists() bool { return r.Lineage != 0 }
+func (r *Record) Exists() bool { return r.Incarnation != 0 }
 
 // Names reports whether gen is one of the record's two generations.
 func (r *Record) Names(gen uint64) bool { return gen != 0 && (gen == r.Gen || gen == r.Next) }

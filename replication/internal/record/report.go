@@ -9,12 +9,12 @@ import (
 // Report is the only message. A node sends it to a peer whenever some of it has changed. Each report
 // replaces the one before it, so a receiver may skip reports.
 type Report struct {
-	Identity Identity
-	Promised Term     // The sender's promise, which may not be stable yet.
-	Kept     Term     // The promise that is on its stable storage.
-	Has      Position // The record that is on its stable storage.
-	Ended    uint64
-	Newest   Record
+	Identity      Identity
+	Promised      Term     // The sender's promise, which may not be stable yet.
+	StoredPromise Term     // The promise that is on its stable storage.
+	StoredRecord  Position // The record that is on its stable storage.
+	Ended         uint64
+	Newest        Record
 
 	Claims Term // The term that the sender owns, asks for or works in, or 0.
 	Serves bool // The sender is Primary, or about to be.
@@ -44,12 +44,12 @@ type Report struct {
 
 func (r Report) String() string {
 	return fmt.Sprintf("promised %v kept %v has %v/%d claims %v serves %v loyal %v free %v ask %d grant %d ended %04X %v",
-		r.Promised, r.Kept, r.Has.Term, r.Has.Number, r.Claims, r.Serves, r.Loyal, r.Free, r.Ask, r.Grant, r.Ended>>48, &r.Newest)
+		r.Promised, r.StoredPromise, r.StoredRecord.Term, r.StoredRecord.Number, r.Claims, r.Serves, r.Loyal, r.Free, r.Ask, r.Grant, r.Ended>>48, &r.Newest)
 }
 
 // ReportTo returns what a peer is to know.
 func (n *Node) ReportTo(peer int) Report {
-	r := Report{Identity: n.vote.Identity, Promised: n.vote.Promised, Kept: n.store.stable.promised, Has: n.store.stable.position,
+	r := Report{Identity: n.vote.Identity, Promised: n.vote.Promised, StoredPromise: n.store.stable.promised, StoredRecord: n.store.stable.position,
 		Ended: n.vote.Ended, Newest: n.newest, Claims: n.term(), Serves: n.serves(), Loyal: n.isLoyalTo(peer),
 		Free: n.mayPromise(peer), Broken: n.store.broken, StartsOver: n.disk.startsOver, Ask: n.lease.ask,
 		Stays: n.stays(), Joins: n.joins(peer), IsSecond: n.pair.beside != 0,
@@ -60,7 +60,7 @@ func (n *Node) ReportTo(peer int) Report {
 	if o := &n.owner; n.partner().Has(peer) {
 		r.Counts, r.Consent = o.claim == n.newest.Term && o.counted.is && o.counted.number == n.newest.Number, n.pair.ours
 	}
-	if n.fits {
+	if n.allowsRecord {
 		r.Mesh = n.mesh
 	}
 	return r
@@ -72,9 +72,9 @@ func (n *Node) Hear(peer int, r *Report) {
 	p.heard |= nodes.Of(peer)
 	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer] = r.Identity, r.Claims, r.Ask, uint32(r.Mesh)
 	p.serve, p.free, p.broken = with(p.serve, peer, r.Serves), with(p.free, peer, r.Free), with(p.broken, peer, r.Broken)
-	p.startOver, p.lineages[peer] = with(p.startOver, peer, r.StartsOver), r.Newest.Lineage
+	p.startOver, p.incarnations[peer] = with(p.startOver, peer, r.StartsOver), r.Newest.Incarnation
 	n.highest = max(n.highest, r.Promised, r.Newest.Term)
-	n.learn(r)
+	n.adoptNewer(r)
 	n.hearPair(peer, r)
 	if n.compareCounters(peer, r) {
 		// The peer takes a new identity when it hears our report. Until then it neither counts nor becomes a voter.
@@ -82,8 +82,8 @@ func (n *Node) Hear(peer int, r *Report) {
 	}
 
 	promised := n.term() != 0 && r.Promised == n.term()
-	o.promised = with(o.promised, peer, promised && r.Kept == o.claim)
-	o.accepted = with(o.accepted, peer, o.proposes && r.Has == n.newest.Position)
+	o.promised = with(o.promised, peer, promised && r.StoredPromise == o.claim)
+	o.accepted = with(o.accepted, peer, o.proposes && r.StoredRecord == n.newest.Position)
 	o.loyal = with(o.loyal, peer, promised && r.Loyal)
 	n.lease.grants = with(n.lease.grants, peer, promised && r.Grant != 0 && r.Grant == n.lease.ask)
 	if g := n.grantOf(peer); !r.Serves && g != nil {
@@ -96,27 +96,27 @@ func (n *Node) Hear(peer int, r *Report) {
 func (n *Node) IsNews(r *Report) bool {
 	theirs := &r.Newest
 	if !n.InForce() {
-		return theirs.Exists() && theirs.Lineage != n.vote.Ended
+		return theirs.Exists() && theirs.Incarnation != n.vote.Ended
 	}
-	isLater := theirs.Lineage == n.newest.Lineage && n.newest.before(theirs.Position) || max(r.Promised, theirs.Term) > n.highest
+	isLater := theirs.Incarnation == n.newest.Incarnation && n.newest.before(theirs.Position) || max(r.Promised, theirs.Term) > n.highest
 	isOurCount := r.Seen.Identity == n.vote.Identity
-	return isLater || r.Ended == n.newest.Lineage || isOurCount && n.countsOf(n.vote.Identity).lack(r.Seen.Count)
+	return isLater || r.Ended == n.newest.Incarnation || isOurCount && n.countsOf(n.vote.Identity).lack(r.Seen.Count)
 }
 
 // adoptNewer adopts a higher record from a report, or the end of our record's incarnation (rules MajorityCommit and
 // EndOfRecord).
-func (n *Node) learn(r *Report) {
+func (n *Node) adoptNewer(r *Report) {
 	theirs := &r.Newest
 	switch {
-	case n.InForce() && r.Ended == n.newest.Lineage:
+	case n.InForce() && r.Ended == n.newest.Incarnation:
 		n.End()
-	case n.InForce() && theirs.Exists() && theirs.Lineage != n.newest.Lineage && theirs.Lineage != n.vote.Ended:
+	case n.InForce() && theirs.Exists() && theirs.Incarnation != n.newest.Incarnation && theirs.Incarnation != n.vote.Ended:
 		if r.Serves && r.Stays && !n.serves() { // A mere candidate may have the left-over vote itself.
 			n.DropLeftOverVote()
 		}
 	}
-	isOurs := !n.InForce() || theirs.Lineage == n.newest.Lineage
-	if theirs.Exists() && theirs.Lineage != n.vote.Ended && isOurs && n.newest.before(theirs.Position) {
+	isOurs := !n.InForce() || theirs.Incarnation == n.newest.Incarnation
+	if theirs.Exists() && theirs.Incarnation != n.vote.Ended && isOurs && n.newest.before(theirs.Position) {
 		n.setNewest(theirs)
 		n.pair.ours = Consent{} // It was about the record before.
 	}
@@ -124,7 +124,7 @@ func (n *Node) learn(r *Report) {
 
 // DropLeftOverVote forgets a vote that is left over from an earlier resource of this name. It counts as lost.
 func (n *Node) DropLeftOverVote() {
-	n.dropLineage()
+	n.dropIncarnation()
 	n.takeNewIdentity()
 }
 
@@ -134,7 +134,7 @@ func (n *Node) Lose(peer int) {
 	for _, set := range [...]*nodes.Set{&p.heard, &p.serve, &p.free, &p.broken, &p.startOver, &o.promised, &o.accepted, &o.loyal, &n.lease.grants} {
 		*set &= others
 	}
-	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer], p.lineages[peer] = 0, 0, 0, 0, 0
+	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer], p.incarnations[peer] = 0, 0, 0, 0, 0
 	n.losePair(peer)
 }
 

@@ -29,9 +29,9 @@ func TestFirstVoters(t *testing.T) {
 }
 
 // Rules FirstRecord and EndOfRecord: the end of a record reaches all nodes, and a new one needs all of them.
-func TestEndAndNewLineage(t *testing.T) {
+func TestEndAndNewIncarnation(t *testing.T) {
 	w := played(three, cutAC+"; "+cutBC)
-	old := w.nodes[0].rules.Newest().Lineage
+	old := w.nodes[0].rules.Newest().Incarnation
 	w.nodes[1].rules.End()
 	w.settle(1)
 	w.quiesce(three)
@@ -42,7 +42,7 @@ func TestEndAndNewLineage(t *testing.T) {
 		w.play(line)
 	}
 	for i := range w.nodes {
-		if r := &w.nodes[i].stored.Record; !r.Exists() || r.Lineage == old {
+		if r := &w.nodes[i].stored.Record; !r.Exists() || r.Incarnation == old {
 			t.Errorf("with all nodes there, node %d has stored %v", i, r)
 		}
 	}
@@ -51,15 +51,15 @@ func TestEndAndNewLineage(t *testing.T) {
 // A vote that is left over from an earlier resource of the same name disturbs nobody, however high its term.
 func TestLeftOverVote(t *testing.T) {
 	w := played(twoAndOne, cutAC+"; "+cutBC)
-	ours := w.nodes[0].rules.Newest().Lineage
+	ours := w.nodes[0].rules.Newest().Incarnation
 	left := &w.nodes[2].stored
-	left.Record.Lineage, left.Record.Primary = ours+2, 1
+	left.Record.Incarnation, left.Record.Primary = ours+2, 1
 	left.Promised = Term(900 << countFrom)
 	left.Record.Term = left.Promised
 	for _, line := range story("c loses power; a and c connect; b and c connect; settle abc") {
 		w.play(line)
 	}
-	if a := &w.nodes[0].rules; !a.MayWrite(firstGen, nodes.Of(1, 2)) || a.Present(three) != three || w.nodes[2].stored.Record.Lineage != ours {
+	if a := &w.nodes[0].rules; !a.MayWrite(firstGen, nodes.Of(1, 2)) || a.Present(three) != three || w.nodes[2].stored.Record.Incarnation != ours {
 		t.Errorf("a says %v", a.ReportTo(2))
 	}
 }

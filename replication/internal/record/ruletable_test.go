@@ -102,7 +102,7 @@ var allowing = []ruleRow{
 	{rule: ruleFirstRecord, says: "a first record is made when all nodes are there", steps: "b ends the record; settle abc",
 		holds: func(a, _, c *Node) bool { return a.Elected() && c.InForce() && c.vote.Ended != 0 }},
 	{rule: ruleEndOfRecord, says: "a node that hears of the end does the same", steps: "b ends the record; b reports to c",
-		holds: func(a, _, c *Node) bool { return !c.InForce() && c.vote.Ended == a.Newest().Lineage }},
+		holds: func(a, _, c *Node) bool { return !c.InForce() && c.vote.Ended == a.Newest().Incarnation }},
 	{rule: rulePreVote, says: "a candidate that cannot win claims no term", steps: cutAB + "; b is to be promoted; settle abc",
 		holds: func(a, b, _ *Node) bool { return b.highest == a.owner.claim }},
 	{rule: ruleMaintenance, says: "a Secondary replaces a lost vote",

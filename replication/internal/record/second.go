@@ -38,8 +38,8 @@ type pair struct {
 
 	// restarted is true from the start of the daemon until the node is Primary. Such a node may have been
 	// left behind only because its daemon was replaced, so its partner may admit it again.
-	restarted bool
-	restsTill int64 // Before this time it leaves a new term to a partner that is still running.
+	restarted   bool
+	yieldsUntil int64 // Before this time it leaves a new term to a partner that is still running.
 
 	stay, join nodes.Set // The peers that report Stays, and those that report Joins.
 	agree      nodes.Set // The peers whose last report has our newest record.
@@ -48,9 +48,9 @@ type pair struct {
 	theirs     Consent   // What the second Primary has told us.
 }
 
-// restAfterRestart is how long a restarted Primary leaves the term to its partner, in nanoseconds. The
+// yieldAfterRestart is how long a restarted Primary leaves the term to its partner, in nanoseconds. The
 // partner has to wait for one lease at most.
-const restAfterRestart = 3 * Lease
+const yieldAfterRestart = 3 * Lease
 
 // Primaries returns the nodes that the record names, also one that has been left behind.
 func (r *Record) Primaries() (set nodes.Set) {
@@ -75,15 +75,15 @@ func (n *Node) partner() nodes.Set {
 func (n *Node) startPair(now int64) {
 	r := &n.vote.Record
 	n.pair.restarted = r.Pairing != Apart || int(r.Second) != n.self
-	n.pair.restsTill = now + restAfterRestart // We may have a partner whose record has counted without our own vote.
+	n.pair.yieldsUntil = now + yieldAfterRestart // We may have a partner whose record has counted without our own vote.
 }
 
-// restEnds returns the time at which a restarted Primary ceases to leave the term to its partner, or 0.
-func (n *Node) restEnds() int64 {
+// yieldEnds returns the time at which a restarted Primary ceases to leave the term to its partner, or 0.
+func (n *Node) yieldEnds() int64 {
 	if n.partner() == 0 {
 		return 0
 	}
-	return n.pair.restsTill
+	return n.pair.yieldsUntil
 }
 
 // isStillSecond reports whether the newest record lets this node be the second Primary, now or when it is admitted
@@ -98,7 +98,7 @@ func (n *Node) isStillSecond() bool {
 func (n *Node) lacksPartner() bool { return n.partner()&n.pair.unmet != 0 }
 
 // stays reports whether this node is Primary, or was so until its daemon was replaced, and may go on.
-func (n *Node) stays() bool { return n.pair.wish == Stay && n.InForce() && !n.Replaced() }
+func (n *Node) stays() bool { return n.pair.wish == StayPrimary && n.InForce() && !n.Replaced() }
 
 // hosts returns the connected Primaries beside which this node is being promoted, or is Primary already.
 func (n *Node) hosts() nodes.Set {
@@ -106,7 +106,7 @@ func (n *Node) hosts() nodes.Set {
 	switch p := &n.pair; {
 	case n.stays():
 		return others
-	case p.wish == Rise && p.mayJoin:
+	case p.wish == BecomePrimary && p.mayJoin:
 		return n.Hosts()
 	}
 	return 0
@@ -139,7 +139,7 @@ func (n *Node) workBeside(f *Facts) bool {
 	}
 	if (p.count & p.agree).Has(owner) || !n.obeys(ruleSecondPrimary) {
 		n.owner.counted = counted{true, r.Number, true, r.Gen, r.Next}
-		p.restarted, p.restsTill = false, 0
+		p.restarted, p.yieldsUntil = false, 0
 	}
 	p.ours = Consent{Stable: r.Next != 0 && f.Shown == r.Next, NoData: f.NoData, Misses: ^uint32(f.Members | nodes.Of(n.self))}
 	if f.Shown == r.Gen {
@@ -155,7 +155,7 @@ func (n *Node) stopBeside() {
 }
 
 // separate ends the work in a term that two Primaries have shared (rule Separation).
-func (n *Node) part() {
+func (n *Node) separate() {
 	o := &n.owner
 	switch {
 	case n.pair.beside != 0:
@@ -174,11 +174,11 @@ func (n *Node) part() {
 // followPartner has the owner give up its term if the second Primary has gone, or works in it no more.
 func (n *Node) followPartner(now int64) {
 	p, r := &n.pair, &n.newest
-	if now >= p.restsTill {
-		p.restsTill = 0
+	if now >= p.yieldsUntil {
+		p.yieldsUntil = 0
 	}
 	if gone := ^n.peers.heard | p.agree&^p.join; p.beside == 0 && n.partner()&gone != 0 {
-		n.part()
+		n.separate()
 	}
 	if r.Pairing == Apart && int(r.Second) == n.self && (p.agree &^ p.stay).Has(int(r.Primary)) {
 		p.restarted = false // The Primary that could admit us has been demoted.
@@ -198,7 +198,7 @@ func (n *Node) yields(f *Facts) bool {
 func (n *Node) mayTakeOver() bool {
 	partner := n.partner()
 	isDemoted := partner&n.peers.heard&^n.pair.stay != 0
-	rests := n.pair.restsTill != 0 && !isDemoted
+	rests := n.pair.yieldsUntil != 0 && !isDemoted
 	return n.stays() && partner != 0 && partner&n.peers.serve == 0 && !rests
 }
 
@@ -210,8 +210,8 @@ func (n *Node) awaitsPartner() bool { return n.partner()&n.peers.heard&^n.pair.a
 func (n *Node) keepPartner(r *Record, wish Wish) {
 	p, partner := &n.pair, n.partner()
 	switch {
-	case wish == Stay && partner == 0 && int(r.Primary) == n.self:
-	case wish == Rise || partner == 0 || partner&p.agree&^(p.stay|p.join) != 0:
+	case wish == StayPrimary && partner == 0 && int(r.Primary) == n.self:
+	case wish == BecomePrimary || partner == 0 || partner&p.agree&^(p.stay|p.join) != 0:
 		r.Second, r.Pairing = 0, Alone
 	case partner&n.peers.heard != 0:
 		r.Second = uint8(lowest(partner))
@@ -303,7 +303,7 @@ func (n *Node) losePair(peer int) {
 	}
 	if n.partner().Has(peer) {
 		p.theirs = Consent{}
-		n.part()
+		n.separate()
 	}
 }
 

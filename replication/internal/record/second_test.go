@@ -30,7 +30,7 @@ func TestProgressOfTwoPrimaries(t *testing.T) {
 		var elected, replaced nodes.Set
 		for i := range w.nodes {
 			m := &w.nodes[i]
-			elected, replaced = with(elected, i, m.rules.Elected()), with(replaced, i, m.wish == Stay && m.rules.Replaced())
+			elected, replaced = with(elected, i, m.rules.Elected()), with(replaced, i, m.wish == StayPrimary && m.rules.Replaced())
 		}
 		if r := w.nodes[1].rules.Newest(); elected != c.elected || replaced != c.replaced || r.Pairing != c.pairing {
 			t.Errorf("%s: %b are elected and %b replaced, and b has %v", c.name, elected, replaced, r)
@@ -60,7 +60,7 @@ func TestRestartedOwnerLearnsOfItsPartner(t *testing.T) {
 	w := played(three, "b is to be promoted beside a Primary; b reports to a; a reports to b; a reports to c; settle bc; "+
 		"b reports to a; c reports to a; a reports to b; settle bc; b becomes Primary beside a; the daemon of a is replaced; "+
 		"c notices that a has gone; c loses b; a and c connect; settle ac")
-	if a := &w.nodes[0].rules; a.Newest().Pairing != Together || a.NextTimer() != restAfterRestart {
+	if a := &w.nodes[0].rules; a.Newest().Pairing != Together || a.NextTimer() != yieldAfterRestart {
 		t.Errorf("a says %v, and has a timer at %d", a.ReportTo(2), a.NextTimer())
 	}
 }
@@ -101,7 +101,7 @@ func TestChoiceOfAVoterBesideASecondPrimary(t *testing.T) {
 		n.peers = peers{heard: all &^ nodes.Of(0), broken: c.unstored, identities: [maxNodes]Identity{0, 2, 3, 4, 5}}
 		c.lost.Each(func(node int) { n.peers.identities[node] = 99 })
 		n.pair.theirs.Misses = uint32(c.misses)
-		got, due := n.voterToChange(&Facts{Wish: Stay, Members: n.peers.heard, Disks: all})
+		got, due := n.voterToChange(&Facts{Wish: StayPrimary, Members: n.peers.heard, Disks: all})
 		if !due {
 			got = Nobody
 		}
@@ -112,7 +112,7 @@ func TestChoiceOfAVoterBesideASecondPrimary(t *testing.T) {
 }
 
 // Both Primaries have lost power, and one of them its vote. The other repairs the voters as a Secondary.
-func TestFormerPrimaryTendsTheVoters(t *testing.T) {
+func TestFormerPrimaryMaintainsTheVoters(t *testing.T) {
 	w := played(twoAndOne, bothAB+"; a loses power; b loses its vote; c notices that a has gone; c notices that b has gone; "+
 		"a and b connect; a and c connect; b and c connect; a lease goes by; a looks after the voters; settle abc")
 	if a := &w.nodes[0].rules; a.Present(three) != three {
@@ -123,12 +123,12 @@ func TestFormerPrimaryTendsTheVoters(t *testing.T) {
 // These are the released layouts, which binary.Append turns into the bytes that a release stores and sends.
 type (
 	releasedRecord struct {
-		Lineage    uint64
-		Position   Position
-		Primary    uint8
-		Gen, Next  uint64
-		Voters     nodes.Set
-		Identities [maxNodes]Identity
+		Incarnation uint64
+		Position    Position
+		Primary     uint8
+		Gen, Next   uint64
+		Voters      nodes.Set
+		Identities  [maxNodes]Identity
 	}
 	releasedVote struct {
 		Identity Identity
@@ -139,7 +139,7 @@ type (
 	releasedReport struct {
 		Serial                      uint64
 		Identity                    Identity
-		Promised, Kept              Term
+		Promised, StoredPromise     Term
 		Has                         Position
 		Reserved                    uint64
 		Newest                      releasedRecord
@@ -163,19 +163,19 @@ func bytesOf(t *testing.T, v any) []byte {
 }
 
 func TestReleasedLayouts(t *testing.T) {
-	r := Record{Lineage: 3, Position: Position{4, 5}, Primary: 1, Gen: 6, Next: 8, Voters: three, Identities: [maxNodes]Identity{9, 11, 13}}
-	old := releasedRecord{r.Lineage, r.Position, r.Primary, r.Gen, r.Next, r.Voters, r.Identities}
+	r := Record{Incarnation: 3, Position: Position{4, 5}, Primary: 1, Gen: 6, Next: 8, Voters: three, Identities: [maxNodes]Identity{9, 11, 13}}
+	old := releasedRecord{r.Incarnation, r.Position, r.Primary, r.Gen, r.Next, r.Voters, r.Identities}
 	vote, stored := Vote{9, 14, 15, r, Disk{}}, bytesOf(t, releasedVote{9, 14, 15, old})
 	if got, err := DecodeVote(stored); got != vote || err != nil || !bytes.Equal(vote.Encode(), stored) {
 		t.Errorf("a released vote is read as %v, %v, and written as %x", got, err, vote.Encode())
 	}
 
-	report := Report{Identity: 9, Promised: 14, Kept: 16, Has: Position{17, 18}, Ended: 15, Newest: r, Claims: 19, Serves: true, Free: true, Ask: 20, Grant: 21, Mesh: 22}
+	report := Report{Identity: 9, Promised: 14, StoredPromise: 16, StoredRecord: Position{17, 18}, Ended: 15, Newest: r, Claims: 19, Serves: true, Free: true, Ask: 20, Grant: 21, Mesh: 22}
 	sent := releasedReport{7, 9, 14, 16, Position{17, 18}, 0, old, 19, true, false, true, false, 20, 21, 22, 0, 0, 1, 15, 0, 0, [40]byte{}}
 	if got, want := report.Encode(7), bytesOf(t, sent); !bytes.Equal(got, want) {
 		t.Errorf("the report is sent as %x, want %x", got, want)
 	}
-	sent.Reserved = r.Lineage
+	sent.Reserved = r.Incarnation
 	if got, _, err := DecodeReport(bytesOf(t, sent)); got != report || err != nil {
 		t.Errorf("a report whose reserved word is set is read as %v, %v", got, err)
 	}

@@ -11,7 +11,7 @@ import (
 
 // voteWithStandIn returns a vote whose record has two voters, and a stand-in for the second of them.
 func voteWithStandIn(stays, other, standIn int) Vote {
-	r := Record{Lineage: 3, Position: Position{0x1_0000_0004, 5}, Primary: uint8(stays), Gen: 6, Voters: nodes.Of(stays) | nodes.Of(other),
+	r := Record{Incarnation: 3, Position: Position{0x1_0000_0004, 5}, Primary: uint8(stays), Gen: 6, Voters: nodes.Of(stays) | nodes.Of(other),
 		StandIn: StandIn{Node: uint8(standIn), For: uint8(other), Identity: 0xFFFF_000D}}
 	r.Identities[stays], r.Identities[other] = 9, 11
 	return Vote{Identity: 9, Promised: r.Term, Record: r}
@@ -30,7 +30,7 @@ func TestStandIn_StoredForm(t *testing.T) {
 	vote := voteWithStandIn(0, 2, 1)
 	r := &vote.Record
 	words := [maxNodes]Identity{0: 9, 1: 0xFFFF_000D, 2: 11, 3: 1<<8 | 2, 4: 1, 5: 4, 6: 5}
-	want := bytesOf(t, releasedVote{9, r.Term, 0, releasedRecord{r.Lineage, r.Position, r.Primary, r.Gen, r.Next, r.Voters, words}})
+	want := bytesOf(t, releasedVote{9, r.Term, 0, releasedRecord{r.Incarnation, r.Position, r.Primary, r.Gen, r.Next, r.Voters, words}})
 	if got := vote.Encode(); !bytes.Equal(got, want) {
 		t.Errorf("the vote is stored as\n%x, want\n%x", got, want)
 	}
@@ -74,7 +74,7 @@ func TestStandIn_EndsWithLaterRecordOfOlderRelease(t *testing.T) {
 		old := fieldsOf(t, vote.Encode())
 		change(&old.Record)
 		old.Promised = old.Record.Position.Term
-		want := Record{Lineage: 3, Position: old.Record.Position, Gen: 6, Voters: old.Record.Voters}
+		want := Record{Incarnation: 3, Position: old.Record.Position, Gen: 6, Voters: old.Record.Voters}
 		for node := range maxNodes {
 			if want.Voters.Has(node) {
 				want.Identities[node] = old.Record.Identities[node]

@@ -37,7 +37,7 @@ func (n *Node) voterToChange(f *Facts) (node int, due bool) {
 	case candidates != 0:
 		replaceable = ties &^ present
 	}
-	if f.Wish == Tend {
+	if f.Wish == Maintain {
 		// The next node to maintain the voters may have another configuration, and add us again. That would never end.
 		replaceable &^= nodes.Of(n.self)
 	}

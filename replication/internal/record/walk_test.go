@@ -100,7 +100,7 @@ func catch(broken *violation) {
 // walkBounds returns how often each thing may happen in a walk. Only a minority of the voters may lose their votes, so
 // a vote is lost only if no other is lost, and no voter is dropped.
 func (s *search) walkBounds(dice *rand.Rand) budget {
-	b := budget{promotions: 3, writes: 3, reads: 4, losses: 4, joins: 12, crashes: 2, resumes: 3, leaves: 1, tends: 2,
+	b := budget{promotions: 3, writes: 3, reads: 4, losses: 4, joins: 12, crashes: 2, resumes: 3, leaves: 1, maintains: 2,
 		withdrawals: 3, seconds: 3, demotions: 2}
 	costsVoter := func(line string) bool {
 		return strings.Contains(line, "loses its vote") || strings.Contains(line, "to drop")

@@ -49,9 +49,9 @@ type machine struct {
 
 // budget is how often each thing may still happen.
 type budget struct {
-	promotions, writes, reads, losses, joins, crashes, resumes, lostVotes, leaves, tends, withdrawals uint8
-	ends, setBacks, removals                                                                          uint8
-	seconds, demotions, ticks, restores                                                               uint8
+	promotions, writes, reads, losses, joins, crashes, resumes, lostVotes, leaves, maintains, withdrawals uint8
+	ends, setBacks, removals                                                                              uint8
+	seconds, demotions, ticks, restores                                                                   uint8
 }
 
 func (b budget) String() string {
@@ -121,8 +121,8 @@ func (w *world) isCurrent(i int, gen uint64) bool {
 
 func (w *world) facts(i int) Facts {
 	m, all := &w.nodes[i], nodes.Set(1<<size-1)
-	f := Facts{Wish: m.wish, Fits: true, Mesh: all, Members: m.linked, Disks: w.disks, TieBreakers: all &^ w.disks, Fresh: m.fresh, Spare: m.spare,
-		MayJoin: m.mayJoin, NoData: m.wish != Stay || m.resumes}
+	f := Facts{Wish: m.wish, AllowsRecord: true, Mesh: all, Members: m.linked, Disks: w.disks, TieBreakers: all &^ w.disks, Fresh: m.fresh, Spare: m.spare,
+		MayJoin: m.mayJoin, NoData: m.wish != StayPrimary || m.resumes}
 	stable := m.followers != 0
 	m.followers.Each(func(j int) { stable = stable && w.nodes[j].gen == m.shown })
 	if !f.NoData && stable && w.isCurrent(i, m.shown) {
@@ -148,8 +148,8 @@ func (w *world) settle(i int) {
 		m.next = *vote
 	}
 	w.checkTwoDisks(&m.rules)
-	w.noteParting(i)
-	w.noteNewLineage(i)
+	w.noteSeparation(i)
+	w.noteNewIncarnation(i)
 }
 
 func (w *world) hear(from, to int) {
@@ -185,7 +185,7 @@ func (w *world) lose(i, j int) {
 		m.followers &^= nodes.Of(j)
 		m.dirty = true
 	}
-	m.dirty = m.dirty || m.wish == Stay && m.rules.partner().Has(j)
+	m.dirty = m.dirty || m.wish == StayPrimary && m.rules.partner().Has(j)
 	m.rules.Lose(j)
 	w.settle(i)
 }
@@ -203,7 +203,7 @@ func (w *world) restart(i int, resumes bool) {
 		m.wish, m.shown, m.dirty = Follow, 0, false
 	}
 	m.rules = Start(i, m.stored, uint64(100+i+int(w.left.lostVotes)*size), 0)
-	m.rules.Recall(&m.counters)
+	m.rules.LoadCounters(&m.counters)
 	if m.rules.without = without; without == ruleRestartDelay {
 		m.rules.lease.toOwner.until = 0
 	}
@@ -214,7 +214,7 @@ func (w *world) restart(i int, resumes bool) {
 func (w *world) passTime() {
 	for i := range w.nodes {
 		rules := &w.nodes[i].rules
-		rules.lease.toOwner.until, rules.lease.toSecond.until, rules.owner.restsUntil, rules.pair.restsTill = 0, 0, 0, 0
+		rules.lease.toOwner.until, rules.lease.toSecond.until, rules.owner.backoffUntil, rules.pair.yieldsUntil = 0, 0, 0, 0
 		if rules.lease.ask != 0 {
 			rules.lease.askedAt, rules.lease.validUntil = -Lease, 0
 		}
@@ -228,7 +228,7 @@ func (w *world) promote(i, j int) {
 	if w.answered&^w.nodes[j].data != 0 {
 		w.breaks("a node is promoted on a disk that lacks an answered write")
 	}
-	m.wish, m.shown, m.followers, m.dirty = Stay, w.nodes[j].gen, nodes.Of(j), true
+	m.wish, m.shown, m.followers, m.dirty = StayPrimary, w.nodes[j].gen, nodes.Of(j), true
 	if m.resumes {
 		w.checkReturn(i)
 	} else {
@@ -273,7 +273,7 @@ func (w *world) answer(i int) {
 // checkReads fails if a replaced Primary would answer a read that arrives now.
 func (w *world) checkReads() {
 	for i := range w.nodes {
-		if m := &w.nodes[i]; !w.rightful.Has(i) && m.wish == Stay && !m.resumes && m.rules.MayRead(0) {
+		if m := &w.nodes[i]; !w.rightful.Has(i) && m.wish == StayPrimary && !m.resumes && m.rules.MayRead(0) {
 			w.breaks("a replaced Primary would answer a read")
 		}
 	}
@@ -291,7 +291,7 @@ func (w *world) successors(try func(s step, do func(*world))) {
 		w.pairSteps(i, try)
 		w.adminSteps(i, try)
 		w.snapshotSteps(i, try)
-		if w.nodes[i].wish == Stay && !w.nodes[i].resumes {
+		if w.nodes[i].wish == StayPrimary && !w.nodes[i].resumes {
 			w.primarySteps(i, try)
 		}
 		for j := range size {
@@ -311,30 +311,30 @@ func (w *world) nodeSteps(i int, try func(step, func(*world))) {
 		}
 	}
 	do(m.rules.Storing(), "%c stores its vote", func(w *world) { w.store(i) })
-	do(left.promotions > 0 && m.wish <= Tend, "%c is to be promoted", func(w *world) {
+	do(left.promotions > 0 && m.wish <= Maintain, "%c is to be promoted", func(w *world) {
 		w.left.promotions--
-		w.nodes[i].wish = Rise
+		w.nodes[i].wish = BecomePrimary
 		w.settle(i)
 	})
-	do(left.withdrawals > 0 && m.wish == Rise, "the promotion of %c fails", func(w *world) {
+	do(left.withdrawals > 0 && m.wish == BecomePrimary, "the promotion of %c fails", func(w *world) {
 		w.left.withdrawals--
 		w.nodes[i].wish, w.nodes[i].mayJoin = Follow, false
 		w.settle(i)
 	})
-	do(left.tends > 0 && m.wish == Follow, "%c looks after the voters", func(w *world) {
-		w.left.tends--
-		w.nodes[i].wish = Tend
+	do(left.maintains > 0 && m.wish == Follow, "%c looks after the voters", func(w *world) {
+		w.left.maintains--
+		w.nodes[i].wish = Maintain
 		w.settle(i)
 	})
 	do(left.crashes > 0, "%c loses power", func(w *world) { w.left.crashes--; w.restart(i, false) })
-	do(left.resumes > 0 && m.wish == Stay, "the daemon of %c is replaced", func(w *world) { w.left.resumes--; w.restart(i, true) })
+	do(left.resumes > 0 && m.wish == StayPrimary, "the daemon of %c is replaced", func(w *world) { w.left.resumes--; w.restart(i, true) })
 	do(left.lostVotes > 0, "%c loses its vote", func(w *world) {
 		w.left.lostVotes--
 		w.nodes[i].stored, w.diskLostVote = Vote{}, w.diskLostVote || w.disks.Has(i)
 		w.restart(i, false)
 	})
 	for j := range size {
-		if (m.wish == Rise || m.resumes) && m.rules.pair.beside == 0 && w.mayServe(j, i) && w.isCurrent(i, w.nodes[j].gen) {
+		if (m.wish == BecomePrimary || m.resumes) && m.rules.pair.beside == 0 && w.mayServe(j, i) && w.isCurrent(i, w.nodes[j].gen) {
 			try(step{"%c becomes Primary on the disk of %c", int8(i), int8(j)}, func(w *world) { w.promote(i, j) })
 		}
 	}
@@ -431,7 +431,7 @@ func newWorld(disks nodes.Set, primary int, without rule) *world {
 		}
 		w.settle(i)
 	}
-	w.nodes[primary].wish, w.nodes[primary].shown, w.nodes[primary].followers = Stay, firstGen, disks
+	w.nodes[primary].wish, w.nodes[primary].shown, w.nodes[primary].followers = StayPrimary, firstGen, disks
 	w.join(0, 1)
 	w.join(0, 2)
 	w.join(1, 2)

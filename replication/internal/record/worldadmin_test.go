@@ -44,21 +44,21 @@ func (w *world) addDiskFacts(i int, f *Facts) {
 		return
 	}
 	f.Disk = DiskFacts{Gen: m.gen, IsNew: w.parent[m.gen] == 0,
-		StemsFromRecord: w.descends(m.gen, m.rules.Newest().Gen), StemsFromVote: w.descends(m.gen, m.rules.Remembered().Gen)}
+		DescendsFromRecord: w.descends(m.gen, m.rules.Newest().Gen), DescendsFromVote: w.descends(m.gen, m.rules.Remembered().Gen)}
 	w.reached(i).Each(func(j int) { f.Disk.Alike = with(f.Disk.Alike, j, w.nodes[j].gen == m.gen) })
-	if m.wish == Tend && !m.rules.InForce() && w.disks&^f.Disk.Alike == 0 {
+	if m.wish == Maintain && !m.rules.InForce() && w.disks&^f.Disk.Alike == 0 {
 		f.Shown = m.gen
 	}
 }
 
-// noteNewLineage has the promise hold again when a later incarnation counts, from the data that its owner has chosen.
-func (w *world) noteNewLineage(i int) {
+// noteNewIncarnation has the promise hold again when a later incarnation counts, from the data that its owner has chosen.
+func (w *world) noteNewIncarnation(i int) {
 	m := &w.nodes[i]
 	r := m.rules.Newest()
-	if w.admin.ended == 0 || !r.Exists() || r.Lineage == w.admin.ended || !m.rules.owner.counted.is {
+	if w.admin.ended == 0 || !r.Exists() || r.Incarnation == w.admin.ended || !m.rules.owner.counted.is {
 		return
 	}
-	w.admin.ended, w.rightful, w.begun = 0, with(0, i, m.wish == Stay), 0
+	w.admin.ended, w.rightful, w.begun = 0, with(0, i, m.wish == StayPrimary), 0
 	for j := range w.nodes {
 		if w.isCurrent(i, w.nodes[j].gen) {
 			w.answered &= w.nodes[j].data
@@ -70,10 +70,10 @@ func (w *world) noteNewLineage(i int) {
 func (w *world) repair(i int) {
 	m := &w.nodes[i]
 	(w.reached(i) &^ nodes.Of(i)).Each(func(j int) { w.hear(j, i) })
-	s := Surroundings{CountsMajority: true, InUse: m.wish == Stay, Replaced: m.wish == Stay && m.rules.Replaced(),
+	s := Surroundings{CountsMajority: true, InUse: m.wish == StayPrimary, Replaced: m.wish == StayPrimary && m.rules.Replaced(),
 		Members: m.linked, Disks: w.disks, AllDisks: w.disks&^w.reached(i) == 0, AnotherMayWrite: m.rules.PeerServes()}
 	w.reached(i).Each(func(j int) { s.CurrentDisk = s.CurrentDisk || w.isCurrent(i, w.nodes[j].gen) })
-	if why, _ := new(Ending).Judge(&m.rules, &s); why != SetBack {
+	if why, _ := new(Ending).Evaluate(&m.rules, &s); why != RolledBack {
 		return
 	}
 	if w.admin.hadDisks&^(w.admin.setBack&w.disks) != 0 {
@@ -88,7 +88,7 @@ func (w *world) repair(i int) {
 }
 
 func (w *world) end(i int) {
-	w.admin.ended = w.nodes[i].rules.Newest().Lineage
+	w.admin.ended = w.nodes[i].rules.Newest().Incarnation
 	w.nodes[i].rules.End()
 	w.settle(i)
 }
@@ -160,7 +160,7 @@ var adminSearches = []search{
 	{name: "2+1: of a current and an old disk, one is set back and one is taken away", disks: twoAndOne, withAdmin: true, begin: story(onlyAIsCurrent),
 		bounds: budget{setBacks: 1, removals: 1, joins: 2}},
 	{large: true, name: "2+1: both disks are replaced or set back", disks: twoAndOne, withAdmin: true, begin: story(writtenByBoth + aIsDemoted),
-		bounds: budget{setBacks: 2, joins: 3, tends: 1}},
+		bounds: budget{setBacks: 2, joins: 3, maintains: 1}},
 	{large: true, name: "2+1: one disk is set back, and one is taken away", disks: twoAndOne, withAdmin: true, begin: story(writtenByBoth + aIsDemoted),
 		bounds: budget{setBacks: 1, removals: 1, joins: 3}},
 	{large: true, name: "2+1: the record is ended, and a new one is made", disks: twoAndOne, withAdmin: true,
@@ -188,12 +188,12 @@ func TestRecordBeginsAnewOnlyIfAllDisksWereSetBackAlike(t *testing.T) {
 	} {
 		s := search{disks: twoAndOne, withAdmin: true, begin: story(writtenByBoth + aIsDemoted)}
 		w := s.firstWorld(0)
-		old := w.nodes[2].stored.Record.Lineage
+		old := w.nodes[2].stored.Record.Incarnation
 		for _, line := range story(changes + meetAgain) {
 			w.play(line)
 		}
-		if r := &w.nodes[2].stored.Record; !r.Exists() || (r.Lineage != old) != beginsAnew {
-			t.Errorf("%s: c has %v, and its incarnation is new: %v", changes, r, r.Lineage != old)
+		if r := &w.nodes[2].stored.Record; !r.Exists() || (r.Incarnation != old) != beginsAnew {
+			t.Errorf("%s: c has %v, and its incarnation is new: %v", changes, r, r.Incarnation != old)
 		}
 	}
 }

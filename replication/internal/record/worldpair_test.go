@@ -13,7 +13,7 @@ func (w *world) partnerOf(i int) (other int, ok bool) {
 		return 0, false
 	}
 	other = lowest(partner)
-	return other, w.nodes[other].wish == Stay && !w.nodes[other].resumes
+	return other, w.nodes[other].wish == StayPrimary && !w.nodes[other].resumes
 }
 
 // isPartners reports whether the partner of the Primary i has drawn the generation, and so has to begin it.
@@ -31,8 +31,8 @@ func (w *world) partnerAllowsResync(i, target int) bool {
 	return w.connected(i, other) && w.reaches(other, target) && o.write == 0 && o.shown == w.nodes[i].shown
 }
 
-// noteParting counts one of two Primaries as replaced as soon as the other could serve requests without it.
-func (w *world) noteParting(i int) {
+// noteSeparation counts one of two Primaries as replaced as soon as the other could serve requests without it.
+func (w *world) noteSeparation(i int) {
 	m := &w.nodes[i]
 	other := w.rightful &^ nodes.Of(i) &^ m.rules.partner()
 	// Under rule Separation the two part in the first record of a term, so that record counts if the node is elected.
@@ -64,7 +64,7 @@ func (w *world) promoteBeside(i, j int) {
 	if w.rightful.Has(j) {
 		w.rightful |= nodes.Of(i)
 	}
-	m.wish, m.shown, m.dirty, m.mayJoin, m.resumes = Stay, host.shown, true, false, false
+	m.wish, m.shown, m.dirty, m.mayJoin, m.resumes = StayPrimary, host.shown, true, false, false
 	m.followers = host.followers & (m.linked | nodes.Of(i))
 	w.settle(i)
 }
@@ -76,11 +76,11 @@ func (w *world) pairSteps(i int, try func(step, func(*world))) {
 			try(step{what, int8(i), int8(j)}, func(w *world) { f(w, &w.nodes[i]); w.settle(i) })
 		}
 	}
-	do(w.left.seconds > 0 && m.wish <= Tend, "%c is to be promoted beside a Primary", -1, func(w *world, m *machine) {
+	do(w.left.seconds > 0 && m.wish <= Maintain, "%c is to be promoted beside a Primary", -1, func(w *world, m *machine) {
 		w.left.seconds--
-		m.wish, m.mayJoin = Rise, true
+		m.wish, m.mayJoin = BecomePrimary, true
 	})
-	do(w.left.demotions > 0 && m.wish == Stay && m.write == 0, "%c is demoted", -1, func(w *world, m *machine) {
+	do(w.left.demotions > 0 && m.wish == StayPrimary && m.write == 0, "%c is demoted", -1, func(w *world, m *machine) {
 		w.left.demotions--
 		w.rightful &^= nodes.Of(i)
 		*m = machine{rules: m.rules, stored: m.stored, next: m.next, linked: m.linked, gen: m.gen, data: m.data}
@@ -92,9 +92,9 @@ func (w *world) pairSteps(i int, try func(step, func(*world))) {
 	other := &w.nodes[j]
 	isIdle := other.write == 0 && w.facts(j).Shown != 0
 	hasData := other.followers&(m.linked|nodes.Of(i)) != 0
-	do((m.wish == Rise || m.resumes) && m.rules.Leads(m.linked) && isIdle && hasData, "%c becomes Primary beside %c", j,
+	do((m.wish == BecomePrimary || m.resumes) && m.rules.Leads(m.linked) && isIdle && hasData, "%c becomes Primary beside %c", j,
 		func(w *world, _ *machine) { w.promoteBeside(i, j) })
-	if m.wish != Stay || m.resumes {
+	if m.wish != StayPrimary || m.resumes {
 		return
 	}
 	do(w.parent[other.shown] == m.shown, "%c follows the generation of %c", j, func(w *world, m *machine) {

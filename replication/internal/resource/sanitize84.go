@@ -55,7 +55,7 @@ func (s *State) sanitizePeer(v *Volume, conn int, before state.Repl) {
 	if p.Repl.Verifying() && (v.Disk == state.Inconsistent || p.Disk == state.Inconsistent) {
 		p.Move(state.Established) // We end the verify. DRBD 8.4 would make the disk that missed a write UpToDate again.
 	}
-	if p.Repl >= state.Established && p.Repl < state.Ahead && !s.Conns[conn].Parting {
+	if p.Repl >= state.Established && p.Repl < state.Ahead && !s.Conns[conn].IsDisconnectAgreed {
 		// DRBD 8.4 makes an Outdated disk UpToDate even if the other node has no disk, and so cannot confirm
 		// it. Without a second disk, we do that only if the two nodes were in a resync or a similar state
 		// until now.

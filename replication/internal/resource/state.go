@@ -55,13 +55,13 @@ type Connection struct {
 	Fencing bool       // I/O waits until the peer is back or fenced. SuspFencing is set if any connection has this.
 
 	// rules:
-	Known        bool // The connection exists.
-	Fences       bool // The connection has a fencing policy.
-	Stonith      bool // That policy is resource-and-stonith.
-	TwoPrimaries bool // allow-two-primaries is set.
-	Verifies     bool // The connection has a verify-alg, and the peer has the same.
-	Parting      bool // A disconnect has been agreed on.
-	Refused      bool // The peer went on without us while we were resuming as Primary.
+	Known              bool // The connection exists.
+	Fences             bool // The connection has a fencing policy.
+	Stonith            bool // That policy is resource-and-stonith.
+	TwoPrimaries       bool // allow-two-primaries is set.
+	Verifies           bool // The connection has a verify-alg, and the peer has the same.
+	IsDisconnectAgreed bool // A disconnect has been agreed on.
+	Refused            bool // The peer went on without us while we were resuming as Primary.
 }
 
 // Volume is the state of a volume: that of its own disk, and its states toward the peers.

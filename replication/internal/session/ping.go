@@ -30,8 +30,8 @@ type waiter struct {
 	then func()
 }
 
-// Pace has the options for pings, which an administrator may change during a session.
-type Pace struct {
+// PingOptions has the options for pings, which an administrator may change during a session.
+type PingOptions struct {
 	Interval, Timeout int64 // ping-int and ping-timeout.
 
 	Resolves bool // This end has RESOLVE_CONFLICTS. Only one end has, so the two never ping at the same moment.
@@ -39,14 +39,14 @@ type Pace struct {
 
 // HeardOnControl notes a packet on the control stream.
 func (s *Session) HeardOnControl(now int64) {
-	s.mustLast()
+	s.mustBeOpen()
 	s.pings.lastControl, s.pings.oldestAt = now, 0
 	s.pings.heard++
 }
 
 // HeardOnData notes a packet on the data stream.
 func (s *Session) HeardOnData(now int64) {
-	s.mustLast()
+	s.mustBeOpen()
 	s.pings.lastData = now
 }
 
@@ -93,7 +93,7 @@ func (s *Session) Await(then func()) {
 	if ping <= p.answered {
 		panic("session: a caller waits for a ping that has been answered")
 	}
-	if s.lasts {
+	if s.isOpen {
 		p.waiters = append(p.waiters, waiter{ping, then})
 	}
 }
@@ -107,7 +107,7 @@ func (s *Session) Unanswered() int { return int(s.pings.sent - s.pings.answered)
 // PingAnswered takes a P_PING_ACK. If pingAgain is true, the caller has to call Ping. It then runs the waiters, and calls
 // Lead.
 func (s *Session) PingAnswered() (pingAgain bool, err error) {
-	s.mustLast()
+	s.mustBeOpen()
 	p := &s.pings
 	if p.answered == p.sent {
 		return false, errors.New("nothing was asked")
@@ -128,13 +128,13 @@ func (s *Session) NextWaiter() (then func()) {
 
 // Lead makes this end the leader if the answer to its last ping is all that it has heard since. It returns the time for
 // which the caller has to hand the next P_PING to the engine, or 0.
-func (s *Session) Lead(now int64, pace Pace) (pingAt int64) {
+func (s *Session) Lead(now int64, options PingOptions) (pingAt int64) {
 	p := &s.pings
-	if !s.lasts || p.answered != p.sent || p.heard != 1 || now < p.newestAt-pace.Timeout {
+	if !s.isOpen || p.answered != p.sent || p.heard != 1 || now < p.newestAt-options.Timeout {
 		return 0
 	}
 	p.follows = false
-	p.sendAt(p.lastControl + pace.Interval)
+	p.sendAt(p.lastControl + options.Interval)
 	return p.newestAt
 }
 
@@ -142,33 +142,33 @@ func (s *Session) Lead(now int64, pace Pace) (pingAt int64) {
 func (s *Session) IsPinging(now int64) bool { return s.pings.oldestAt != 0 && s.pings.oldestAt <= now }
 
 // AnswerDue returns when the peer is to be dropped for an unanswered ping, or 0 if there is none.
-func (s *Session) AnswerDue(pace Pace, isVigilant bool) int64 {
-	if s.pings.oldestAt == 0 || !s.lasts {
+func (s *Session) AnswerDue(options PingOptions, isVigilant bool) int64 {
+	if s.pings.oldestAt == 0 || !s.isOpen {
 		return 0
 	}
-	return s.Deadline(s.pings.oldestAt, pace, isVigilant)
+	return s.Deadline(s.pings.oldestAt, options, isVigilant)
 }
 
 // Deadline returns when a silent peer is dropped that was sent a ping at the given time. A packet on the data stream
 // also counts as a sign of life. isVigilant selects the fast failure detection of watch.go: the node pings early, and
 // waits long enough for TCP to retransmit the ping or the peer's next packet.
-func (s *Session) Deadline(sent int64, pace Pace, isVigilant bool) int64 {
+func (s *Session) Deadline(sent int64, options PingOptions, isVigilant bool) int64 {
 	last := s.silentSince()
 	switch {
 	case !isVigilant:
-		return max(sent, last) + pace.Timeout
-	case s.watch.doubtedSince == last:
-		return max(sent+pace.Timeout, last+SilenceOfDeadPeer)
+		return max(sent, last) + options.Timeout
+	case s.watch.shortenedSince == last:
+		return max(sent+options.Timeout, last+SilenceOfDeadPeer)
 	}
 	return max(sent-silenceOfAwaitedPeer, last) + SilenceOfDeadPeer
 }
 
 // PingDue returns when this end pings an idle peer. It is a little later than ping-int unless this end leads, so that a
 // ping of the other end comes first.
-func (s *Session) PingDue(pace Pace) int64 {
-	due, quarter := s.silentSince()+pace.Interval, max(pace.Timeout/4, 1)
+func (s *Session) PingDue(options PingOptions) int64 {
+	due, quarter := s.silentSince()+options.Interval, max(options.Timeout/4, 1)
 	switch {
-	case !pace.Resolves:
+	case !options.Resolves:
 		return due + 2*quarter
 	case s.pings.follows:
 		return due + quarter

@@ -4,7 +4,7 @@ package session
 
 // Session is the state of one connection, from its start to its end.
 type Session struct {
-	lasts       bool
+	isOpen      bool
 	isEndAgreed bool
 	isEndNews   bool // The session has begun, and ReportEnd has not been called.
 
@@ -27,20 +27,20 @@ func None() *Session { return &Session{} }
 
 // Begin returns the session of a connection that has just come up.
 func Begin(now int64) *Session {
-	return &Session{lasts: true, isEndNews: true, pings: pings{lastControl: now, lastData: now}, watch: watch{progressAt: now}}
+	return &Session{isOpen: true, isEndNews: true, pings: pings{lastControl: now, lastData: now}, watch: watch{progressAt: now}}
 }
 
 // End ends the session, and drops its waiters. It may be called again.
 func (s *Session) End() {
-	s.lasts, s.pings.waiters, s.pings.oldestAt, s.watch.conflictAt = false, nil, 0, 0
+	s.isOpen, s.pings.waiters, s.pings.oldestAt, s.watch.conflictAt = false, nil, 0, 0
 }
 
 // HasEnded reports whether the connection has broken or was given up.
-func (s *Session) HasEnded() bool { return !s.lasts }
+func (s *Session) HasEnded() bool { return !s.isOpen }
 
 // ReportEnd returns true once for each session that has begun. The caller then tells the administrator of its end.
 func (s *Session) ReportEnd() (isNews bool) {
-	if s.lasts {
+	if s.isOpen {
 		panic("session: the end of a session is reported that still lasts")
 	}
 	isNews, s.isEndNews = s.isEndNews, false
@@ -55,7 +55,7 @@ func (s *Session) IsEndAgreed() bool { return s.isEndAgreed }
 
 // ProtocolAccepted notes a P_PROTOCOL that fits our options, with the peer's flags discard-my-data and dry-run.
 func (s *Session) ProtocolAccepted(discards, isDryRun bool) {
-	s.mustLast()
+	s.mustBeOpen()
 	s.peer = protocol{isKnown: true, discards: discards, isDryRun: isDryRun}
 }
 
@@ -80,8 +80,8 @@ func (s *Session) PeerVerifyAlg() (alg string, isKnown bool) {
 	return s.peerVerifyAlg, s.knowsPeerVerifyAlg
 }
 
-func (s *Session) mustLast() {
-	if !s.lasts {
+func (s *Session) mustBeOpen() {
+	if !s.isOpen {
 		panic("session: a packet is taken after the end of its connection")
 	}
 }

@@ -7,7 +7,7 @@ const (
 	second = 1e9
 )
 
-var pace = Pace{Interval: 10 * second, Timeout: second / 2, Resolves: true}
+var options = PingOptions{Interval: 10 * second, Timeout: second / 2, Resolves: true}
 
 func answer(t *testing.T, s *Session, now int64) (pingAgain bool) {
 	t.Helper()
@@ -29,7 +29,7 @@ func TestEndIsFinal(t *testing.T) {
 	s.End()
 	s.Ping(start, false)
 	s.Await(func() {})
-	if !s.HasEnded() || s.NextWaiter() != nil || s.Waiters() != 0 || s.AnswerDue(pace, false) != 0 || s.ConflictSince() != 0 || s.Lead(start, pace) != 0 {
+	if !s.HasEnded() || s.NextWaiter() != nil || s.Waiters() != 0 || s.AnswerDue(options, false) != 0 || s.ConflictSince() != 0 || s.Lead(start, options) != 0 {
 		t.Errorf("an ended session has work left: %+v", s)
 	}
 	if !s.IsEndAgreed() || !s.ReportEnd() || s.ReportEnd() || None().ReportEnd() {
@@ -65,10 +65,10 @@ func TestFurtherPingDoesNotPutOffTheTimeOut(t *testing.T) {
 	s := Begin(start)
 	s.Ping(start, false)
 	s.Ping(start+second/4, false)
-	if s.AnswerDue(pace, false) != start+pace.Timeout || s.AnswerDue(pace, true) != start+SilenceOfDeadPeer {
-		t.Errorf("the answer is due at %d, or at %d under vigilance", s.AnswerDue(pace, false), s.AnswerDue(pace, true))
+	if s.AnswerDue(options, false) != start+options.Timeout || s.AnswerDue(options, true) != start+SilenceOfDeadPeer {
+		t.Errorf("the answer is due at %d, or at %d under vigilance", s.AnswerDue(options, false), s.AnswerDue(options, true))
 	}
-	if s.HeardOnControl(start + second/5*2); s.AnswerDue(pace, false) != 0 {
+	if s.HeardOnControl(start + second/5*2); s.AnswerDue(options, false) != 0 {
 		t.Error("the time-out outlasts a packet on the control stream")
 	}
 }
@@ -77,7 +77,7 @@ func TestFurtherPingDoesNotPutOffTheTimeOut(t *testing.T) {
 // other's ping time to come.
 func TestEndsPingAtDifferentTimes(t *testing.T) {
 	leeway := func(resolves, follows bool) int64 {
-		s, p := Begin(start), pace
+		s, p := Begin(start), options
 		if p.Resolves = resolves; follows {
 			s.Pinged()
 		}
@@ -85,7 +85,7 @@ func TestEndsPingAtDifferentTimes(t *testing.T) {
 	}
 	for _, first := range []bool{false, true} {
 		for _, other := range []bool{false, true} {
-			if a, b := leeway(true, first), leeway(false, other); b-a < pace.Timeout/4 || b > pace.Timeout/2 {
+			if a, b := leeway(true, first), leeway(false, other); b-a < options.Timeout/4 || b > options.Timeout/2 {
 				t.Errorf("followed %v, %v: one asks %d ms after ping-int, the other %d ms", first, other, a/1e6, b/1e6)
 			}
 		}

@@ -21,10 +21,10 @@ const (
 type watch struct {
 	progressAt int64 // Since when the oldest request that waits for the peer may have waited.
 
-	leaseAskedAt int64 // When the peer last asked for a lease, which it does while applications read.
-	sparedSince  int64 // The start of the last silence in which quorum needed the peer at its early deadline.
-	doubtedSince int64 // The start of the last silence in which Doubt was called.
-	peerLeaves   bool
+	leaseAskedAt   int64 // When the peer last asked for a lease, which it does while applications read.
+	sparedSince    int64 // The start of the last silence in which quorum needed the peer at its early deadline.
+	shortenedSince int64 // The start of the last silence in which Doubt was called.
+	peerLeaves     bool
 
 	conflictAt    int64 // When the status reported a conflict in an epoch that it has not yet reported as stable, or 0.
 	conflictEpoch uint32
@@ -64,7 +64,7 @@ func (s *Session) IsSuspect(now int64) bool { return now >= s.silentSince()+sile
 // ShortenDeadline notes that a transaction waits for the peer, often because another node has lost it. A peer that has
 // been silent for long then gets only ping-timeout for its answer. Otherwise each node in turn would wait the whole
 // time. This holds until the peer's next packet.
-func (s *Session) Doubt() { s.watch.doubtedSince = s.silentSince() }
+func (s *Session) ShortenDeadline() { s.watch.shortenedSince = s.silentSince() }
 
 // Spare exempts the peer from its early deadline, because quorum needs it. This holds until the peer's next packet.
 func (s *Session) Spare() { s.watch.sparedSince = s.silentSince() }
@@ -73,12 +73,12 @@ func (s *Session) Spare() { s.watch.sparedSince = s.silentSince() }
 func (s *Session) IsSpared() bool { return s.watch.sparedSince == s.silentSince() }
 
 // RestartTimeout restarts the timeout of a spared peer, because quorum no longer needs it.
-func (s *Session) Reprieve(now int64) { s.watch.sparedSince, s.pings.oldestAt = 0, now }
+func (s *Session) RestartTimeout(now int64) { s.watch.sparedSince, s.pings.oldestAt = 0, now }
 
 // ConflictReported notes that the peer has refused a write of the given epoch in favour of its own. DRBD 8.4 may forget to
 // report such an epoch as stable, so the first such epoch gets a timeout.
 func (s *Session) ConflictReported(now int64, epoch uint32) {
-	s.mustLast()
+	s.mustBeOpen()
 	if s.watch.conflictAt == 0 {
 		s.watch.conflictAt, s.watch.conflictEpoch = now, epoch
 	}

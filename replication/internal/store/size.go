@@ -88,20 +88,20 @@ type move struct {
 type moveStage uint8
 
 const (
-	notMoving    moveStage = iota
-	placeUnnamed           // The Store has the new layout, but the superblock on disk still has the old one.
-	bitmapVoid             // The superblock on disk has the new layout, and declares the bitmap void.
+	notMoving        moveStage = iota
+	locationUnstored           // The Store has the new layout, but the superblock on disk still has the old one.
+	bitmapVoid                 // The superblock on disk has the new layout, and declares the bitmap void.
 )
 
-// Place is where the meta data move to.
-type Place struct {
+// Location is where the meta data move to.
+type Location struct {
 	Layout     md.Layout
 	Ring       actlog.Ring
 	Spare      []uint64 // Memory for a larger bitmap.
 	LogExtents uint32
 }
 
-// BeginMove announces a move. The caller stops all writes, and calls SwitchPlace when the log and the queue are idle.
+// BeginMove announces a move. The caller stops all writes, and calls SwitchLocation when the log and the queue are idle.
 func (s *Store) BeginMove() { s.move.isWanted = true }
 
 // IsMoving reports whether a move has been announced, and has not ended.
@@ -110,15 +110,15 @@ func (s *Store) IsMoving() bool { return s.move.isWanted }
 // GiveUpMove ends a move whose disk has failed.
 func (s *Store) GiveUpMove() { s.move.isWanted = false }
 
-// SwitchPlace takes the new layout and size, and has the new superblock written and then the old one erased. Both go
+// SwitchLocation takes the new layout and size, and has the new superblock written and then the old one erased. Both go
 // before the jobs that are queued already, because those are going to write to the new place. The caller follows with
-// FollowState and FillPlace.
-func (s *Store) SwitchPlace(to Place, r Resize) {
+// FollowState and FillLocation.
+func (s *Store) SwitchLocation(to Location, r Resize) {
 	s.mustBeOpen()
 	if s.IsWriting() {
 		panic("store: the meta data move while their I/O is in flight")
 	}
-	s.move.stage, s.move.oldSuper = placeUnnamed, s.layout.Superblock
+	s.move.stage, s.move.oldSuper = locationUnstored, s.layout.Superblock
 	named := func(ok bool) {
 		if ok {
 			s.move.stage = bitmapVoid
@@ -126,7 +126,7 @@ func (s *Store) SwitchPlace(to Place, r Resize) {
 	}
 	s.queue.jobs = slices.Insert(s.queue.jobs, 0, job{superblock, named}, job{erase, nil})
 	s.layout, s.spare, s.super.Ring, s.super.EffectiveSize = to.Layout, to.Spare, to.Ring, r.To
-	s.super.Place(to.Layout)
+	s.super.SetLayout(to.Layout)
 	s.newLog(to.LogExtents)
 	if unit.BitsFor(r.To) != s.bm.Bits() {
 		s.resizeBitmap(r)
@@ -137,7 +137,7 @@ func (s *Store) SwitchPlace(to Place, r Resize) {
 
 // FillLocation writes a fresh activity log and the whole bitmap to the new location, ends the move, and calls then. The
 // next superblock declares both valid again.
-func (s *Store) FillPlace(then func(ok bool)) {
+func (s *Store) FillLocation(then func(ok bool)) {
 	s.add(job{freshLog, nil})
 	s.WriteBitmap(func(ok bool) {
 		s.move.isWanted = false

@@ -25,7 +25,7 @@ func (s *Store) PassOnlyEntry(self, peer int) { s.super.Assign(self, peer) }
 // SlotsAssigned ends the part of an attach in which the configured peers get their slots. self is our node-id.
 func (s *Store) SlotsAssigned(self int) {
 	s.super.NodeID = int32(self)
-	s.stored.excused = snapshotOf(&s.super).excused // The entry of v08 meta data has only now got its node.
+	s.stored.outdated = snapshotOf(&s.super).outdated // The entry of v08 meta data has only now got its node.
 }
 
 // AllotSlot returns the slot of a node, and gives it a free one if it has none. It returns -1 if all are taken.
@@ -62,8 +62,8 @@ func (s *Store) Forget(node int) {
 // other value the free slots may have a gap, because an older urbd did not update them.
 const countedFromStart = 1
 
-// FirstDay returns the UUID of day 0 and the index of a peer entry that has it. gen is 0 if there is none.
-func (s *Store) FirstDay() (gen uint64, entry int) {
+// DayZero returns the UUID of day 0 and the index of a peer entry that has it. gen is 0 if there is none.
+func (s *Store) DayZero() (gen uint64, entry int) {
 	for i := len(s.super.Peers) - 1; s.IsOpen() && i >= 0; i-- {
 		if r := &s.super.Peers[i]; r.BitmapIndex < 0 && r.BitmapDagtag == countedFromStart && r.BitmapUUID != 0 {
 			return r.BitmapUUID, i
@@ -72,10 +72,10 @@ func (s *Store) FirstDay() (gen uint64, entry int) {
 	return 0, 0
 }
 
-// BeginFirstDay begins to record writes in the free slots, if the disk has a generation but was never
+// BeginDayZero begins to record writes in the free slots, if the disk has a generation but was never
 // attached, and reports whether it did. The disk's generation may be later than that of day 0, in which case
 // the unused peer entries have the UUID of day 0. configured are this node and its peers.
-func (s *Store) BeginFirstDay(configured nodes.Set) bool {
+func (s *Store) BeginDayZero(configured nodes.Set) bool {
 	super := &s.super
 	if super.Version != md.V09 || super.EffectiveSize != 0 || super.CurrentUUID == 0 || uuid.Same(super.CurrentUUID, uuid.JustCreated) {
 		return false
@@ -95,9 +95,9 @@ func (s *Store) BeginFirstDay(configured nodes.Set) bool {
 	return true
 }
 
-// CountFromFirstDay makes the UUID of day 0 the bitmap UUID of a node that has just got a free slot.
-func (s *Store) CountFromFirstDay(node int) {
-	first, _ := s.FirstDay()
+// CountFromDayZero makes the UUID of day 0 the bitmap UUID of a node that has just got a free slot.
+func (s *Store) CountFromDayZero(node int) {
+	first, _ := s.DayZero()
 	s.super.Peers[node].BitmapUUID, s.super.Peers[node].BitmapDagtag = first, 0
 }
 
@@ -119,7 +119,7 @@ func (s *Store) MarkWrittenBlocks(slot int) {
 
 // everWritten returns a free slot that marks everything written since day 0, or -1 if there is none.
 func (s *Store) everWritten() int {
-	if first, _ := s.FirstDay(); first != 0 {
+	if first, _ := s.DayZero(); first != 0 {
 		for slot := s.bm.Slots() - 1; slot >= 0; slot-- {
 			if !s.super.SlotTaken(slot) {
 				return slot

@@ -14,7 +14,7 @@ type Store struct {
 	bm       *bitmap.Bitmap // It is nil once the Store is closed, and so is log.
 	log      *actlog.Log
 	queue    queue
-	tally    tally
+	alSeq    alSeq
 	findings findings.List
 
 	super           md.Superblock
@@ -40,7 +40,7 @@ type Disk struct {
 	Super      md.Superblock
 	Layout     md.Layout
 	Bitmap     *bitmap.Bitmap
-	Tally      actlog.Tally
+	ALSeq      actlog.Seq
 	Pages      []byte   // Page-aligned memory for the writes, at least Pages pages.
 	Spare      []uint64 // Memory for a larger bitmap.
 	LogExtents uint32   // How many extents the activity log should have. The log on disk may have room for fewer.
@@ -56,7 +56,7 @@ func None() *Store { return &Store{} }
 func Open(d *Disk, counts Counts) *Store {
 	s := &Store{bm: d.Bitmap, super: d.Super, layout: d.Layout, spare: d.Spare, counts: counts}
 	s.stored = snapshotOf(&s.super)
-	s.tally = tally{stored: d.Tally, latest: d.Tally, found: d.Tally.Count}
+	s.alSeq = alSeq{stored: d.ALSeq, latest: d.ALSeq, found: d.ALSeq.Count}
 	s.findings = findings.Load(d.Super.Findings[:])
 	s.findings.Truncate(d.Super.EffectiveSize)
 	s.queue.init()
@@ -96,7 +96,7 @@ func (s *Store) Layout() md.Layout { return s.layout }
 // cache of the data device. So the data must be flushed before their extents leave the activity log. Otherwise this
 // disk could lose cached writes that the peer has reported stable, and the replicas would differ in extents that no
 // node remembers.
-func (s *Store) IsApart() bool { return s.layout.AL > s.layout.Superblock }
+func (s *Store) IsExternal() bool { return s.layout.AL > s.layout.Superblock }
 
 // BlockResynced notes that a resync has written a block, or has found it equal. Its bit is about to be cleared.
 func (s *Store) BlockResynced() { s.resyncCached = true }

@@ -146,8 +146,8 @@ func TestOnlyInconsistentIsWrittenAfterAFailedFlush(t *testing.T) {
 func (r *rig) moveToTwiceTheSize(then func(ok bool)) {
 	layout, _ := md.DefaultShape(md.Internal, 2*testBytes, 1).Layout()
 	r.BeginMove()
-	r.SwitchPlace(Place{Layout: layout, Ring: actlog.DefaultRing}, Resize{From: r.Size(), To: 2 * r.Size()})
-	r.FillPlace(then)
+	r.SwitchLocation(Location{Layout: layout, Ring: actlog.DefaultRing}, Resize{From: r.Size(), To: 2 * r.Size()})
+	r.FillLocation(then)
 }
 
 func TestMoveVouchesOnlyForAWholeBitmap(t *testing.T) {
@@ -196,13 +196,13 @@ func TestJobsEndWithTheStore(t *testing.T) {
 func TestCrashMayFindEitherSuperblock(t *testing.T) {
 	r := newRig(t, md.Internal)
 	r.gens.Current = 2 * testGen
-	r.Excuse(peer)
+	r.MarkOutdated(peer)
 	r.SyncIfChanged()
-	if !r.HasStoredGeneration(testGen) || r.MayHaveExcused() != 0 {
+	if !r.HasStoredGeneration(testGen) || r.MayBeStoredOutdated() != 0 {
 		t.Error("a superblock counts that has not begun")
 	}
 	r.start()
-	if r.HasStoredGeneration(testGen) || r.HasStoredGeneration(2*testGen) || !r.MayHaveExcused().Has(peer) {
+	if r.HasStoredGeneration(testGen) || r.HasStoredGeneration(2*testGen) || !r.MayBeStoredOutdated().Has(peer) {
 		t.Error("only one of the two superblocks counts")
 	}
 	r.complete()
@@ -211,18 +211,18 @@ func TestCrashMayFindEitherSuperblock(t *testing.T) {
 	}
 }
 
-func TestTallyShowsALostTransaction(t *testing.T) {
+func TestALSeqShowsALostTransaction(t *testing.T) {
 	r := newRig(t, md.Internal)
-	r.BeginTally(6)
+	r.BeginALSeq(6)
 	r.expect("log")
-	told, _ := r.Tally()
-	later := actlog.Tally{Disk: told.Disk, Count: told.Count + 1}
+	told, _ := r.ALSeq()
+	later := actlog.Seq{Disk: told.Disk, Count: told.Count + 1}
 	if r.HasLost(told) || !r.HasLost(later) {
 		t.Fatalf("the sequence number is %+v", told)
 	}
 	r.BeginLeap()
-	r.EndLeap(true, []actlog.Tally{later})
-	if _, ok := r.Tally(); ok || r.HasLost(later) {
+	r.EndLeap(true, []actlog.Seq{later})
+	if _, ok := r.ALSeq(); ok || r.HasLost(later) {
 		t.Error("a sequence number is told before it is stored, or the setback is found twice")
 	}
 }

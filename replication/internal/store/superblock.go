@@ -20,12 +20,12 @@ func (s *Store) Flags() md.Flags { return s.super.Flags }
 func (s *Store) Size() unit.Sector { return s.super.EffectiveSize }
 
 // ChecksumEpoch returns the checksum epoch of the superblock in memory.
-func (s *Store) Seal() md.Seal { return s.super.Seal }
+func (s *Store) ChecksumEpoch() md.ChecksumEpoch { return s.super.ChecksumEpoch }
 
 // ChangeChecksumEpoch writes the superblock with another checksum epoch, and calls then when the write is stable or has
 // failed.
-func (s *Store) ChangeSeal(to md.Seal, then func(ok bool)) {
-	s.super.Seal = to
+func (s *Store) ChangeChecksumEpoch(to md.ChecksumEpoch, then func(ok bool)) {
+	s.super.ChecksumEpoch = to
 	s.Sync(then)
 }
 
@@ -65,7 +65,7 @@ func (s *Store) FollowState(st State) (mustRetireLog bool) {
 		flagIf(st.Crashed, md.CrashedPrimary) | flagIf(st.Unlogged || s.move.isWanted, md.ALDisabled) |
 		flagIf(st.IsWritten || mustRetireLog, md.PrimaryInd)
 	if f&^was&md.PrimaryInd != 0 {
-		s.tally.countReuseOfLog()
+		s.alSeq.countReuseOfLog()
 	}
 	s.super.Flags, s.dirty = f, s.dirty || f != was
 	return mustRetireLog
@@ -79,7 +79,7 @@ func (s *Store) RetireLog(followAgain func()) {
 		return
 	}
 	r.isUnderWay, r.usedAgain = true, false
-	if s.IsApart() {
+	if s.IsExternal() {
 		s.FlushData(nil)
 	}
 	s.WriteBitmap(func(ok bool) {
@@ -122,15 +122,19 @@ func (s *Store) changePeerFlags(node int, to md.PeerFlags) {
 }
 
 // MarkOutdated marks the disk of a node that is not configured as Outdated, which excludes it from quorum.
-func (s *Store) Excuse(node int) { s.changePeerFlags(node, s.super.Peers[node].Flags|md.PeerOutdated) }
+func (s *Store) MarkOutdated(node int) {
+	s.changePeerFlags(node, s.super.Peers[node].Flags|md.PeerOutdated)
+}
 
 // UnmarkOutdated undoes MarkOutdated.
-func (s *Store) EndExcuse(node int) {
+func (s *Store) UnmarkOutdated(node int) {
 	s.changePeerFlags(node, s.super.Peers[node].Flags&^md.PeerOutdated)
 }
 
-// Excuses reports whether the superblock in memory has the node's disk as Outdated.
-func (s *Store) Excuses(node int) bool { return s.super.Peers[node].Flags&md.PeerOutdated != 0 }
+// IsMarkedOutdated reports whether the superblock in memory has the node's disk as Outdated.
+func (s *Store) IsMarkedOutdated(node int) bool {
+	return s.super.Peers[node].Flags&md.PeerOutdated != 0
+}
 
 func flagIf[F ~uint32 | ~uint64](on bool, f F) F {
 	if on {
@@ -143,15 +147,15 @@ func flagIf[F ~uint32 | ~uint64](on bool, f F) F {
 
 // snapshot has the parts of a superblock that somebody waits for.
 type snapshot struct {
-	flags   md.Flags
-	gen     uint64
-	excused nodes.Set
+	flags    md.Flags
+	gen      uint64
+	outdated nodes.Set
 }
 
 func snapshotOf(super *md.Superblock) snapshot {
 	s := snapshot{flags: super.Flags, gen: super.CurrentUUID}
 	for node := range super.Peers {
-		s.excused |= nodes.Of(node).If(super.Peers[node].Flags&md.PeerOutdated != 0)
+		s.outdated |= nodes.Of(node).If(super.Peers[node].Flags&md.PeerOutdated != 0)
 	}
 	return s
 }
@@ -189,11 +193,11 @@ func (s *Store) HasStoredGeneration(gen uint64) bool {
 	return uuid.Same(s.stored.gen, gen) && uuid.Same(s.newest().gen, gen)
 }
 
-// MayHaveExcused returns the nodes that an attach after a crash may find as Outdated.
-func (s *Store) MayHaveExcused() nodes.Set { return s.stored.excused | s.newest().excused }
+// MayBeStoredOutdated returns the nodes that an attach after a crash may find as Outdated.
+func (s *Store) MayBeStoredOutdated() nodes.Set { return s.stored.outdated | s.newest().outdated }
 
 // LastStored returns the flags, the generation and the Outdated nodes of the last superblock that is known to be
 // stable.
-func (s *Store) LastStored() (flags md.Flags, gen uint64, excused nodes.Set) {
-	return s.stored.flags, s.stored.gen, s.stored.excused
+func (s *Store) LastStored() (flags md.Flags, gen uint64, outdated nodes.Set) {
+	return s.stored.flags, s.stored.gen, s.stored.outdated
 }

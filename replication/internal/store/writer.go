@@ -51,7 +51,7 @@ type Write struct {
 
 // MayStart is a quick test for the path of a write. If it is false, Next returns Nothing.
 func (s *Store) MayStart() bool {
-	return s.bm != nil && (len(s.queue.jobs) > 0 || s.tally.due || s.log.Pending() > 0) && s.queue.phase == idle
+	return s.bm != nil && (len(s.queue.jobs) > 0 || s.alSeq.due || s.log.Pending() > 0) && s.queue.phase == idle
 }
 
 // Next returns the work that can start now.
@@ -76,7 +76,7 @@ func (s *Store) Next(dev Device) Work {
 }
 
 func (s *Store) wantsTransaction(dev Device) bool {
-	return (s.log.Pending() > 0 || s.tally.due && s.mayStoreTally()) && dev.IsUsable
+	return (s.log.Pending() > 0 || s.alSeq.due && s.mayStoreALSeq()) && dev.IsUsable
 }
 
 // mayRun reports whether a job may write. After a failed flush only a superblock that says Inconsistent may, because
@@ -87,7 +87,7 @@ func (s *Store) mayRun(kind phase, dev Device) bool {
 	if kind == superblock {
 		return !dev.FlushFailed || s.super.Flags&md.Consistent == 0
 	}
-	return !dev.FlushFailed && s.move.stage != placeUnnamed
+	return !dev.FlushFailed && s.move.stage != locationUnstored
 }
 
 // begin makes the next work the running one.
@@ -136,7 +136,7 @@ func (s *Store) takeFindings() {
 	was := s.super.Findings
 	s.super.Findings = md.Findings{} // A new checksum epoch may have made the room smaller.
 	s.findings.BeginStore(s.super.RoomForFindings())
-	s.tally.due = s.tally.due || s.super.Findings != was && s.tally.latest.Disk != 0
+	s.alSeq.due = s.alSeq.due || s.super.Findings != was && s.alSeq.latest.Disk != 0
 }
 
 // StartTransaction starts a transaction of the activity log. The bitmap pages of the extents that it evicts are
@@ -148,18 +148,18 @@ func (s *Store) StartTransaction(dev Device, random uint64, aheadTo unit.Extent)
 	if aheadTo != 0 {
 		s.log.MarkAhead(aheadTo)
 	}
-	s.log.SetTally(s.tally.count(random))
+	s.log.SetSeq(s.alSeq.count(random))
 	q.block = uint64(s.log.Prepare(q.page(pageLog)))
 	for e := range s.log.Evicted {
 		s.listPagesOf(e)
 	}
-	if s.IsApart() && dev.MustFlush && s.log.EvictsUnflushed() {
+	if s.IsExternal() && dev.MustFlush && s.log.EvictsUnflushed() {
 		s.log.NoteFlush()
 		q.flushData() // The bitmap pages are written after this flush.
 	} else {
 		s.writeEvicted(dev)
 	}
-	return s.goOn(dev)
+	return s.advance(dev)
 }
 
 // StartJob starts the job that Next has named as OtherJob.
@@ -175,12 +175,12 @@ func (s *Store) StartJob(dev Device) *Todo {
 		q.flushData()
 	case q.phase == freshLog:
 		q.next = 0
-		s.tally.stored.EncodeInitialised(q.page(pageLog))
+		s.alSeq.stored.EncodeInitialised(q.page(pageLog))
 		s.writeFreshLog()
 	case q.phase == erase:
 		s.eraseOldSuperblock()
 	}
-	return s.goOn(dev)
+	return s.advance(dev)
 }
 
 // writeLogBlock writes the block of the running transaction. A flush costs a wait for the disk, and protects only what
@@ -188,7 +188,7 @@ func (s *Store) StartJob(dev Device) *Todo {
 // transaction that does not extend the log always has one: a new log relies on nothing that was written before it, and a
 // sequence number by itself stands for earlier writes.
 func (s *Store) writeLogBlock(dev Device) {
-	sharesCache := !s.IsApart()
+	sharesCache := !s.IsExternal()
 	flush := s.metaCached || !s.log.Extends() || sharesCache && s.log.EvictsUnflushed()
 	if flush && sharesCache && !dev.SkipsFlushes {
 		s.log.NoteFlush()
@@ -339,11 +339,11 @@ func (s *Store) ioDone(dev Device, ok bool) *Todo {
 	q.newTodo()
 	q.failed = q.failed || !ok || dev.FlushFailed && !s.IsWritingDurably() // After a failed flush no job goes on.
 	q.left--
-	return s.goOn(dev)
+	return s.advance(dev)
 }
 
-// goOn takes the running work to its next phase or to its end, unless I/O is in flight.
-func (s *Store) goOn(dev Device) *Todo {
+// advance takes the running work to its next phase or to its end, unless I/O is in flight.
+func (s *Store) advance(dev Device) *Todo {
 	q := &s.queue
 	if q.left == 0 && q.staged > 0 { // The flush that had to precede these pages has completed.
 		if q.failed {
@@ -388,7 +388,7 @@ func (s *Store) end() {
 		q.todo.Ended = Transaction
 		if !q.failed {
 			s.log.Committed()
-			s.tally.stored = s.tally.storing
+			s.alSeq.stored = s.alSeq.storing
 		}
 	case superblock:
 		q.todo.Ended = Superblock

@@ -42,20 +42,20 @@ func TestWindowFillsThePath(t *testing.T) {
 
 // Applications keep their 99th percentile and most of their speed, however dear a resync request is,
 // and a resync that costs them little is let run.
-func TestCourtesy(t *testing.T) {
+func TestThrottle(t *testing.T) {
 	for _, c := range []struct {
 		delay int64   // What each resync request that is served adds to a request, in ns.
 		least float64 // How many are to be served on average.
 	}{{1e3, 30}, {20e3, 1}, {200e3, 0.2}, {5e6, 0.002}} {
 		dice := rand.New(rand.NewPCG(1, 2))
-		var courtesy Courtesy
+		var throttle Throttle
 		var alone, beside []int64
 		var sumAlone, sumBeside, served int64
 		const requests = 50000
 		for range requests {
-			usual, n := 200e3+int64(dice.ExpFloat64()*50e3), int64(courtesy.Allowed())
+			usual, n := 200e3+int64(dice.ExpFloat64()*50e3), int64(throttle.Allowed())
 			took := usual + n*c.delay
-			courtesy.Answered(took, 0, n > 0)
+			throttle.Answered(took, 0, n > 0)
 			alone, beside = append(alone, usual), append(beside, took)
 			sumAlone, sumBeside, served = sumAlone+usual, sumBeside+took, served+n
 		}

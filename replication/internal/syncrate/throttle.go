@@ -6,8 +6,8 @@ const (
 	// oneIn says how rarely a request may be much later than usual. One in 200 leaves the 99th percentile alone.
 	oneIn = 200
 	// growEvery is how many requests have to go well before one more resync request is served at a time.
-	growEvery   = 64
-	mostAllowed = 1024
+	growEvery  = 64
+	maxAllowed = 1024
 	// pauseOfARequest is how many ns of a pause count as one request that has gone well.
 	pauseOfARequest = 1e6
 )
@@ -24,7 +24,7 @@ const (
 // account. The application keeps two thirds of its speed in any case. Pauses also count as requests. Otherwise one late
 // request would stop the resync for five seconds beside 40 requests a second, and the resync would take half a minute
 // to gain speed.
-type Courtesy struct {
+type Throttle struct {
 	seen       int64 // The undisturbed requests so far, up to samples.
 	mean, tail int64 // The mean and the 99th percentile of the latency of undisturbed requests, in ns.
 	pause      int64 // The mean of the pauses before the requests, in ns.
@@ -37,7 +37,7 @@ type Courtesy struct {
 }
 
 // Allowed returns how many resync requests may be served at a time.
-func (c *Courtesy) Allowed() int {
+func (c *Throttle) Allowed() int {
 	if c.seen < samples || c.requests < 0 || c.time < 0 {
 		return 0
 	}
@@ -46,10 +46,10 @@ func (c *Courtesy) Allowed() int {
 
 // Answered counts a finished request of an application. took is its latency, and pause is how long the applications had
 // been silent before it, both in ns. disturbed says whether a resync request was served meanwhile.
-func (c *Courtesy) Answered(took, pause int64, disturbed bool) {
+func (c *Throttle) Answered(took, pause int64, disturbed bool) {
 	c.pause += (pause - c.pause) / samples
 	if !disturbed {
-		c.learn(took)
+		c.observe(took)
 	}
 	if c.seen < samples {
 		return
@@ -73,13 +73,13 @@ func (c *Courtesy) Answered(took, pause int64, disturbed bool) {
 	case c.good < growEvery:
 		c.good += int(countsFor)
 	default:
-		c.extra, c.good = min(c.extra+1+c.extra/4, mostAllowed), 0
+		c.extra, c.good = min(c.extra+1+c.extra/4, maxAllowed), 0
 	}
 }
 
 // observe updates the mean and the 99th percentile of undisturbed requests. The estimate of the percentile rises a
 // hundred times as fast as it falls, so it settles where one request in a hundred is above it.
-func (c *Courtesy) learn(took int64) {
+func (c *Throttle) observe(took int64) {
 	if c.seen < samples {
 		c.seen++
 		c.mean += (took - c.mean) / c.seen

@@ -1,7 +1,7 @@
 package syncrate
 
 const (
-	leastWindow = 2
+	minWindow   = 2
 	firstWindow = 4
 	// slack is added to the time that a request takes, in ns, because neither node serves it at once.
 	slack = 2e6
@@ -45,10 +45,10 @@ func (w *Window) Tick(now int64, most int) {
 	}
 	size := int64(w.Size())
 	// The smallest window builds no queue, so a longer time then means that the path has changed.
-	if mean := w.took / w.done; w.size == 0 || mean < w.base || size == leastWindow {
+	if mean := w.took / w.done; w.size == 0 || mean < w.base || size == minWindow {
 		w.base = mean
 	}
 	wanted := 2*w.done*(w.base+slack)/(now-w.since) + 1
-	w.size = max(min(max(wanted, size*3/4), int64(most)), leastWindow)
+	w.size = max(min(max(wanted, size*3/4), int64(most)), minWindow)
 	w.since, w.done, w.took = now, 0, 0
 }

@@ -8,24 +8,24 @@ import (
 // This file has what a resync and a verify share: their lifetime, and the pace of their requests.
 
 // Lifetime lets requests and callbacks check whether their transfer is still running.
-type Life struct {
+type Lifetime struct {
 	hasEnded bool
 	isActive bool
 }
 
 // HasEnded reports whether the transfer is over.
-func (l *Life) HasEnded() bool { return l.hasEnded }
+func (l *Lifetime) HasEnded() bool { return l.hasEnded }
 
 // IsActive reports whether the transfer asks for blocks, or serves them.
-func (l *Life) IsActive() bool { return l.isActive }
+func (l *Lifetime) IsActive() bool { return l.isActive }
 
-func (l *Life) mustHaveEnded() {
+func (l *Lifetime) mustHaveEnded() {
 	if !l.hasEnded {
 		panic("transfer: one starts before the last has ended")
 	}
 }
 
-func (l *Life) mustBeActive() {
+func (l *Lifetime) mustBeActive() {
 	if !l.isActive {
 		panic("transfer: a block is asked for while the transfer is not active")
 	}

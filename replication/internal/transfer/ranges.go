@@ -16,42 +16,42 @@ const (
 	// While applications use the volume, the verify pauses this many times as long as its requests have taken, so that
 	// it has the disks for a fifth of the time. With maxPause, in ns, it still makes about the 250 KiB/s of the default
 	// c-min-rate.
-	restsPerWork = 4
-	longestRest  = 500e6
+	pausePerWork = 4
+	maxPause     = 500e6
 )
 
 // ranges is the state of VerifyS that only a verify by ranges needs.
 type ranges struct {
-	doubted []Span // These ranges were not shown to be equal. Their blocks are asked for next.
+	toRecheck []Span // These ranges were not shown to be equal. Their blocks are asked for next.
 
-	window     syncrate.Window
-	peerIsUsed bool  // The peer's last answer has said that its applications are at work.
-	burstAt    int64 // When the requests began that are under way beside applications, or 0.
-	restsUntil int64
+	window      syncrate.Window
+	peerIsUsed  bool  // The peer's last answer has said that its applications are at work.
+	burstAt     int64 // When the requests began that are under way beside applications, or 0.
+	pausesUntil int64
 }
 
 // Recheck closes an open range that was not shown to be equal, and queues its blocks to be compared one by one.
-func (v *Verify) Doubt(r Span) {
+func (v *Verify) Recheck(r Span) {
 	v.close(r)
 	if !v.isTarget {
-		v.doubted = append(v.doubted, r)
+		v.toRecheck = append(v.toRecheck, r)
 	}
 }
 
 // nextRecheck returns the next block of the ranges in toRecheck.
-func (v *Verify) askDoubted() Span {
-	d := &v.doubted[0]
+func (v *Verify) nextRecheck() Span {
+	d := &v.toRecheck[0]
 	r := Span{d.From, min(d.From+unit.SectorsPerBit, d.End)}
 	if d.From = r.End; d.From == d.End {
-		v.doubted = v.doubted[1:]
+		v.toRecheck = v.toRecheck[1:]
 	}
 	return r
 }
 
 // TickAutomatic begins a tick of a verify whose configuration names no rate. limit is in KiB/s, or 0.
-func (v *Verify) TickAutomatic(now int64, mostRanges int, limit uint32) {
+func (v *Verify) TickAutomatic(now int64, maxRanges int, limit uint32) {
 	v.tick(now, v.left)
-	v.window.Tick(now, mostRanges)
+	v.window.Tick(now, maxRanges)
 	v.allow(limit)
 }
 
@@ -71,14 +71,14 @@ func (v *Verify) PeerIsUsed() bool { return v.peerIsUsed }
 // Room returns how many sectors an automatic verify may ask for now, in ranges of at most longest sectors.
 func (v *Verify) Room(now int64, longest unit.Sector, givesWay bool) unit.Sector {
 	if v.burstAt != 0 && v.open == 0 {
-		v.burstAt, v.restsUntil = 0, now+min(restsPerWork*(now-v.burstAt), longestRest)
+		v.burstAt, v.pausesUntil = 0, now+min(pausePerWork*(now-v.burstAt), maxPause)
 	}
 	switch {
 	case !givesWay:
 		v.burstAt = 0
 		all := unit.Sector(v.window.Size()) * longest
 		return (all - min(all, v.openSectors)) / longest * longest
-	case v.open > 0 || now < v.restsUntil || !v.HasCredit():
+	case v.open > 0 || now < v.pausesUntil || !v.HasCredit():
 		return 0
 	}
 	v.burstAt = now
@@ -87,8 +87,8 @@ func (v *Verify) Room(now int64, longest unit.Sector, givesWay bool) unit.Sector
 
 // NextAsk returns the time of the next tick, or the end of a pause if that comes earlier.
 func (v *Verify) NextAsk(now int64) int64 {
-	if now < v.restsUntil {
-		return min(v.restsUntil, v.nextTick)
+	if now < v.pausesUntil {
+		return min(v.pausesUntil, v.nextTick)
 	}
 	return v.nextTick
 }

@@ -17,11 +17,11 @@ func verifyOfRanges() *Verify {
 }
 
 // Later ranges have been counted, so the number of blocks that are left does not tell where to go on.
-func TestNextVerifyBeginsAtADoubtedRange(t *testing.T) {
+func TestNextVerifyBeginsAtARangeToRecheck(t *testing.T) {
 	v := verifyOfRanges()
 	first, second, third := v.Ask(rangesSize, LongestRange), v.Ask(rangesSize, LongestRange), v.Ask(rangesSize, LongestRange)
 	v.Done(first)
-	v.Doubt(second)
+	v.Recheck(second)
 	v.Done(third)
 	one := v.Ask(rangesSize, LongestRange)
 	if one != (Span{second.From, second.From + unit.SectorsPerBit}) {
@@ -44,7 +44,7 @@ func TestVerifyRestsBesideApplications(t *testing.T) {
 		v.Done(r)
 		now += took
 		v.TickAutomatic(now, 8, 0)
-		if v.Room(now, LongestRange, true) != 0 || v.NextAsk(now) != now+restsPerWork*took {
+		if v.Room(now, LongestRange, true) != 0 || v.NextAsk(now) != now+pausePerWork*took {
 			t.Fatalf("it rests for %d ns", v.NextAsk(now)-now)
 		}
 		now = v.NextAsk(now)

@@ -10,7 +10,7 @@ import (
 
 // Resync is one resynchronisation of a volume with a peer.
 type Resync struct {
-	Life
+	Lifetime
 	// entering is the resync that has made us a target, while that state is not stored yet. It may be this resync or an
 	// earlier one.
 	entering    *Resync
@@ -47,7 +47,7 @@ func StartResync(before *Resync, st Start) *Resync {
 }
 
 // End ends the resync. It may be called again.
-func (s *Resync) End() { s.Life, s.isFinishing = Life{hasEnded: true}, false }
+func (s *Resync) End() { s.Lifetime, s.isFinishing = Lifetime{hasEnded: true}, false }
 
 // Pause notes that the resync is paused.
 func (s *Resync) Pause(now int64) { s.pausedAt = now }

@@ -10,13 +10,13 @@ import (
 // This file has the target of a resync: which blocks it asks for next, and how many at a time.
 
 type target struct {
-	restsUntil int64 // No pass begins before this time.
-	pos        unit.Bit
-	again      bool    // Bits were set or left behind pos, so another pass is needed.
-	pieces     []piece // The ranges that the source has split, which are requested next.
-	byChecksum bool
-	written    uint64 // How many answers have been written.
-	isThrough  bool   // In a cluster: nothing is left to ask for.
+	pausesUntil int64 // No pass begins before this time.
+	pos         unit.Bit
+	again       bool    // Bits were set or left behind pos, so another pass is needed.
+	pieces      []piece // The ranges that the source has split, which are requested next.
+	byChecksum  bool
+	written     uint64 // How many answers have been written.
+	isThrough   bool   // In a cluster: nothing is left to ask for.
 
 	// Some bits are not on disk. Either the resync's writes go through the activity log, or the bitmap must be written
 	// before the next block.
@@ -96,18 +96,18 @@ func (s *Resync) Pass(end unit.Bit) {
 // ComeBack notes that a block which this pass may have left behind is still dirty.
 func (s *Resync) ComeBack() { s.target.again = true }
 
-// restAfterBadBlock is the pause before a pass that asks again for a block which the source could not read.
-const restAfterBadBlock = 1e9
+// pauseAfterBadBlock is the pause before a pass that asks again for a block which the source could not read.
+const pauseAfterBadBlock = 1e9
 
 // SourceCannotRead notes that the source could not read a block, so that a later pass asks for it again.
 func (s *Resync) SourceCannotRead(now int64) {
-	s.target.again, s.target.restsUntil = true, now+restAfterBadBlock
+	s.target.again, s.target.pausesUntil = true, now+pauseAfterBadBlock
 }
 
 // BeginPass begins another pass if one is due, and reports whether it did.
 func (s *Resync) BeginPass(now int64) bool {
 	t := &s.target
-	if !t.again || now < t.restsUntil {
+	if !t.again || now < t.pausesUntil {
 		return false
 	}
 	t.again, t.pos = false, 0
@@ -206,10 +206,10 @@ func (s *Resync) TickControlled(now int64, bits uint64, c *Control) {
 
 // TickAutomatic begins a tick of any other target. A new request is then made whenever one ends, within a window of at
 // most so many requests that follows the link and the disks. limit is in KiB/s, or 0.
-func (s *Resync) TickAutomatic(now int64, bits uint64, mostRequests int, limit uint32) {
+func (s *Resync) TickAutomatic(now int64, bits uint64, maxRequests int, limit uint32) {
 	s.tick(now, bits)
 	s.target.isAutomatic = true
-	s.target.window.Tick(now, mostRequests)
+	s.target.window.Tick(now, maxRequests)
 	s.allow(limit)
 }
 

@@ -6,7 +6,7 @@ import "github.com/urbd/urbd/replication/unit"
 
 // Verify is one online verify of a volume with a peer.
 type Verify struct {
-	Life
+	Lifetime
 	pace
 	ranges
 	isTarget   bool
@@ -66,14 +66,14 @@ func (v *Verify) countFrom(at unit.Sector, blocks unit.Bit, now int64) {
 // End ends the verify, and notes where the next one would go on. That is no later than firstOpen, the lowest sector that
 // waits for its result, because results do not come in order.
 func (v *Verify) End(blocks unit.Bit, firstOpen unit.Sector) {
-	v.Life, v.open, v.openSectors, v.next = Life{hasEnded: true}, 0, 0, Span{End: v.stop}
-	for _, r := range v.doubted {
+	v.Lifetime, v.open, v.openSectors, v.next = Lifetime{hasEnded: true}, 0, 0, Span{End: v.stop}
+	for _, r := range v.toRecheck {
 		firstOpen = min(firstOpen, r.From)
 	}
 	if left := unit.Bit(v.left); left > 0 && left <= blocks {
 		v.next.From = min((blocks - left).Sector(), firstOpen)
 	}
-	v.doubted = nil
+	v.toRecheck = nil
 }
 
 // This part is VerifyS.
@@ -89,14 +89,14 @@ func (v *Verify) Tick(now int64, c *Control) {
 
 // HasMore reports whether a block is left to ask for in a volume of that size.
 func (v *Verify) HasMore(size unit.Sector) bool {
-	return v.pos < min(v.stop, size) || len(v.doubted) > 0
+	return v.pos < min(v.stop, size) || len(v.toRecheck) > 0
 }
 
 // Ask returns the next blocks, and counts them as open. They are at most so many sectors, but at least one block.
 func (v *Verify) Ask(size, most unit.Sector) (r Span) {
 	v.mustBeActive()
-	if len(v.doubted) > 0 {
-		r = v.askDoubted()
+	if len(v.toRecheck) > 0 {
+		r = v.nextRecheck()
 	} else {
 		most = min(most, unit.Sector(max(v.credit, 0)), unit.BitsFor(min(v.stop, size)).Sector()-v.pos)
 		r.From = v.pos
@@ -186,13 +186,13 @@ func (v *Verify) EndRun() (ended Span) {
 	return ended
 }
 
-// mostToldRanges limits the ranges that third nodes are told of. A superblock has room for fewer anyway.
-const mostToldRanges = 256
+// maxToldRanges limits the ranges that third nodes are told of. A superblock has room for fewer anyway.
+const maxToldRanges = 256
 
 // CountTold counts a range that the third nodes are about to be told of. It returns false if that would be too many.
 func (v *Verify) CountTold() bool {
 	v.told++
-	return v.told <= mostToldRanges
+	return v.told <= maxToldRanges
 }
 
 // HasMarked reports whether the bitmap has blocks that this verify has found, and no resync has been offered since.

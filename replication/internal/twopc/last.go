@@ -6,5 +6,5 @@ import "github.com/urbd/urbd/replication/internal/nodes"
 
 // LeftToUs reports whether we are the initiator and our own vote is the only one that is missing.
 func (n *Node) LeftToUs() bool {
-	return n.now != nil && n.now.Initiator == n.Self && n.now.waits == nodes.Of(n.Self)
+	return n.running != nil && n.running.Initiator == n.Self && n.running.waits == nodes.Of(n.Self)
 }

@@ -39,7 +39,7 @@ func TestVotesThatComeLater(t *testing.T) {
 
 // The end of a transaction does not repeat what it is about.
 func TestEndWithoutItsChange(t *testing.T) {
-	n := &Node{Self: 1, Near: nodes.Of(0), Try: func(*Message) Vote { return Vote{Kind: Yes} }}
+	n := &Node{Self: 1, Neighbours: nodes.Of(0), Try: func(*Message) Vote { return Vote{Kind: Yes} }}
 	id, change := ID{0, 7}, Change{Target: NoNode, Mask: 3, Value: 1}
 	n.Receive(1, 0, Message{Kind: Prepare, ID: id, Change: change})
 	n.Receive(1, 0, Message{Kind: Commit, ID: id})
@@ -50,7 +50,7 @@ func TestEndWithoutItsChange(t *testing.T) {
 
 // Who loses the node that asked is free for the next transaction.
 func TestParentLost(t *testing.T) {
-	n := &Node{Self: 1, Near: nodes.Of(0), Try: func(*Message) Vote { return Vote{Kind: Yes} }}
+	n := &Node{Self: 1, Neighbours: nodes.Of(0), Try: func(*Message) Vote { return Vote{Kind: Yes} }}
 	for tid := range uint32(2) {
 		n.Receive(1, 0, Message{Kind: Prepare, ID: ID{0, tid + 7}, Change: Change{Target: NoNode}})
 		if !n.Busy() {
@@ -59,7 +59,7 @@ func TestParentLost(t *testing.T) {
 		if n.Lost(2, 0); n.Busy() || n.Next() != 0 {
 			t.Fatal("a transaction goes on without its initiator")
 		}
-		n.Near = nodes.Of(0)
+		n.Neighbours = nodes.Of(0)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestBusyTarget(t *testing.T) {
 // All may agree, and the sum of what they say be against a change.
 func TestMay(t *testing.T) {
 	for _, primaries := range []nodes.Set{nodes.Of(0), nodes.Of(0, 2)} {
-		n := &Node{Self: 0, Near: nodes.Of(1), May: func(_ *Change, v Vote) Kind {
+		n := &Node{Self: 0, Neighbours: nodes.Of(1), May: func(_ *Change, v Vote) Kind {
 			if v.Primaries == nodes.Of(0) {
 				return Yes
 			}
@@ -109,7 +109,7 @@ func TestTargetLostAfterItsVote(t *testing.T) {
 // A request that is dropped while it waits for its turn does not begin afterwards, and all that are
 // left of the next one are answered.
 func TestHeld(t *testing.T) {
-	n := &Node{Self: 4, Near: nodes.Of(1, 2, 3), Try: func(*Message) Vote { return Vote{Kind: Yes} }}
+	n := &Node{Self: 4, Neighbours: nodes.Of(1, 2, 3), Try: func(*Message) Vote { return Vote{Kind: Yes} }}
 	say := func(from int, k Kind, tid uint32) {
 		n.Receive(1, from, Message{Kind: k, ID: ID{0, tid}, Change: Change{Target: NoNode}})
 	}

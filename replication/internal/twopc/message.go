@@ -4,8 +4,8 @@ import "github.com/urbd/urbd/replication/internal/nodes"
 
 // This file defines the messages of a transaction.
 
-// Patience is how long a transaction may take by default, in ns (twopc-timeout).
-const Patience = int64(30e9)
+// DefaultTimeout is how long a transaction may take by default, in ns (twopc-timeout).
+const DefaultTimeout = int64(30e9)
 
 // NoNode stands in the place of a node-id where no particular node is meant.
 const NoNode = -1

@@ -22,18 +22,18 @@ type Out struct {
 // Node is one member of the cluster. Neighbours is the set of nodes that it is connected to. The caller keeps that set
 // up to date, and calls Lost when a neighbour goes.
 type Node struct {
-	Self    int
-	Near    nodes.Set
-	Timeout int64               // In ns. 0 means DefaultTimeout.
-	Try     func(*Message) Vote // Checks a change without making it.
+	Self       int
+	Neighbours nodes.Set
+	Timeout    int64               // In ns. 0 means DefaultTimeout.
+	Try        func(*Message) Vote // Checks a change without making it.
 	// Has the last word on our own change after all nodes have voted yes: Yes, No or Retry. If nil, it is Yes.
 	May func(*Change, Vote) Kind
 
 	Out []Out // The results of the last calls. The caller removes them.
 
-	now  *transaction
-	last ID // The transaction that ended last. A node that has not heard of its end may still ask about it.
-	held []held
+	running *transaction
+	last    ID // The transaction that ended last. A node that has not heard of its end may still ask about it.
+	held    []held
 }
 
 // transaction is the state of the running transaction.
@@ -57,36 +57,36 @@ type held struct {
 	deadline int64
 }
 
-// patience returns how long a transaction may take. A held prepare waits for a twentieth of that time.
-func (n *Node) patience() int64 { return cmp.Or(n.Timeout, Patience) }
+// timeout returns how long a transaction may take. A held prepare waits for a twentieth of that time.
+func (n *Node) timeout() int64 { return cmp.Or(n.Timeout, DefaultTimeout) }
 
 // Busy reports whether a transaction is running on this node.
-func (n *Node) Busy() bool { return n.now != nil }
+func (n *Node) Busy() bool { return n.running != nil }
 
 // MayBeEndedBy reports whether a neighbour is entitled to commit or abort a transaction: it has asked us about it, or that
 // transaction is not the running one.
 func (n *Node) MayBeEndedBy(node int, id ID) bool {
-	return n.now == nil || n.now.ID != id || n.now.parents.Has(node)
+	return n.running == nil || n.running.ID != id || n.running.parents.Has(node)
 }
 
 func (n *Node) send(to int, m Message) { n.Out = append(n.Out, Out{To: to, Message: m}) }
 
 // Begin starts a transaction. The caller has checked the change itself, and own is its vote.
 func (n *Node) Begin(now int64, tid uint32, c Change, own Vote) {
-	if n.now != nil {
+	if n.running != nil {
 		panic("twopc: a transaction runs already")
 	}
-	near := n.Near
+	near := n.Neighbours
 	if c.Link == Connects {
 		near |= nodes.Of(c.Target)
 	}
 	t := &transaction{Kind: Prepare, ID: ID{n.Self, tid}, Change: c, Reach: ^(near | nodes.Of(n.Self)),
-		asked: near, waits: near, result: own, reachable: near | nodes.Of(n.Self), deadline: now + n.patience()}
+		asked: near, waits: near, result: own, reachable: near | nodes.Of(n.Self), deadline: now + n.timeout()}
 	if c.Link == Disconnects {
 		t.reachable &^= nodes.Of(c.Target)
 		t.behind = nodes.Of(c.Target)
 	}
-	n.now = t
+	n.running = t
 	t.mayWait(n.Self)
 	near.Each(func(to int) { n.send(to, t.Message) })
 	n.decide()
@@ -102,7 +102,7 @@ func (t *transaction) mayWait(self int) {
 
 // Decide supplies our own vote on the running transaction, after an earlier vote of Later.
 func (n *Node) Decide(k Kind) {
-	if t := n.now; t != nil && t.waits.Has(n.Self) {
+	if t := n.running; t != nil && t.waits.Has(n.Self) {
 		t.waits &^= nodes.Of(n.Self)
 		t.result.worse(k)
 		n.decide()
@@ -111,7 +111,7 @@ func (n *Node) Decide(k Kind) {
 
 // Awaits reports whether the running transaction connects us to the peer and waits for our own vote.
 func (n *Node) Awaits(peer int) bool {
-	t := n.now
+	t := n.running
 	return t != nil && t.waits.Has(n.Self) && t.Change.Link == Connects && (t.Initiator == peer || t.Initiator == n.Self && t.Change.Target == peer)
 }
 
@@ -123,7 +123,7 @@ func (n *Node) Receive(now int64, from int, m Message) {
 	case Commit, Abort:
 		n.end(now, from, m)
 	default:
-		if t := n.now; t != nil && t.ID == m.ID {
+		if t := n.running; t != nil && t.ID == m.ID {
 			n.answer(from, m)
 		}
 	}
@@ -131,7 +131,7 @@ func (n *Node) Receive(now int64, from int, m Message) {
 
 // prepare joins the transaction that a neighbour asks about, holds the prepare back, or answers Retry.
 func (n *Node) prepare(now int64, from int, m Message) {
-	t := n.now
+	t := n.running
 	runs := t != nil && t.ID == m.ID
 	switch {
 	case m.ID == n.last, m.Initiator == n.Self && !runs: // Only Begin starts a transaction of our own.
@@ -144,7 +144,7 @@ func (n *Node) prepare(now int64, from int, m Message) {
 		n.drop(Retry) // The initiator with the lower node-id goes first.
 		n.accept(now, from, m)
 	case t.Initiator == m.Initiator && !t.parents.Has(from):
-		n.held = append(n.held, held{from, m, now + n.patience()/20})
+		n.held = append(n.held, held{from, m, now + n.timeout()/20})
 	default:
 		n.send(from, Message{Kind: Retry, ID: m.ID, Change: m.Change})
 	}
@@ -152,7 +152,7 @@ func (n *Node) prepare(now int64, from int, m Message) {
 
 // accept checks another node's change, and forwards the prepare to the neighbours that have not got it yet.
 func (n *Node) accept(now int64, from int, m Message) {
-	t := &transaction{Message: m, parents: nodes.Of(from), reachable: n.Near | nodes.Of(n.Self), deadline: now + n.patience()}
+	t := &transaction{Message: m, parents: nodes.Of(from), reachable: n.Neighbours | nodes.Of(n.Self), deadline: now + n.timeout()}
 	if m.Change.Target == n.Self {
 		switch m.Change.Link {
 		case Connects:
@@ -161,14 +161,14 @@ func (n *Node) accept(now int64, from int, m Message) {
 			t.reachable &^= nodes.Of(m.Initiator)
 		}
 	}
-	n.now = t
+	n.running = t
 	if t.result = n.Try(&m); t.result.Kind == Retry {
 		n.report()
 		return
 	}
 	next := m
 	next.Reach &^= nodes.Of(n.Self)
-	t.asked = n.Near & next.Reach
+	t.asked = n.Neighbours & next.Reach
 	next.Reach &^= t.asked
 	t.waits = t.asked
 	t.mayWait(n.Self)
@@ -178,7 +178,7 @@ func (n *Node) accept(now int64, from int, m Message) {
 
 // secondPath handles a prepare of the running transaction that has reached us over a second path.
 func (n *Node) secondPath(from int) {
-	t := n.now
+	t := n.running
 	t.parents |= nodes.Of(from)
 	if t.answered {
 		n.send(from, t.vote())
@@ -195,7 +195,7 @@ func (n *Node) secondPath(from int) {
 
 // answer adds the vote of a node that we asked.
 func (n *Node) answer(from int, m Message) {
-	t := n.now
+	t := n.running
 	if !t.waits.Has(from) {
 		return
 	}
@@ -226,7 +226,7 @@ func (t *transaction) vote() Message {
 // decide goes on once all votes are in: the initiator commits or aborts, and any other node reports the
 // result.
 func (n *Node) decide() {
-	t := n.now
+	t := n.running
 	if t.result.Kind == Retry {
 		t.waits &^= nodes.Of(n.Self) // A busy peer does not send what our own vote would be based on.
 	}
@@ -241,7 +241,7 @@ func (n *Node) decide() {
 
 // conclude commits or aborts our own transaction, for which all votes are in.
 func (n *Node) conclude() {
-	t := n.now
+	t := n.running
 	verdict := t.result.Kind
 	if verdict == Yes && n.May != nil {
 		verdict = n.May(&t.Change, t.result)
@@ -255,7 +255,7 @@ func (n *Node) conclude() {
 
 // report sends the combined vote to the nodes that asked us.
 func (n *Node) report() {
-	t := n.now
+	t := n.running
 	t.answered = true
 	t.parents.Each(func(to int) { n.send(to, t.vote()) })
 }
@@ -263,7 +263,7 @@ func (n *Node) report() {
 // commit tells all nodes, including this one, to make our change. If a disconnect cuts the cluster in two,
 // the commit that we send lists the nodes of the other half as reachable.
 func (n *Node) commit() {
-	t := n.now
+	t := n.running
 	m := t.vote()
 	m.Kind, m.Reach = Commit, t.Reach
 	mine := m
@@ -280,7 +280,7 @@ func (n *Node) commit() {
 
 // drop aborts the running transaction.
 func (n *Node) drop(why Kind) {
-	m := n.now.Message
+	m := n.running.Message
 	m.Kind = Abort
 	n.finish(m, m)
 	n.Out[len(n.Out)-1].Why = why
@@ -288,8 +288,8 @@ func (n *Node) drop(why Kind) {
 
 // finish ends the transaction. It sends m to the nodes that we asked, and gives mine to the caller.
 func (n *Node) finish(m, mine Message) {
-	t := n.now
-	n.now, n.last = nil, t.ID
+	t := n.running
+	n.running, n.last = nil, t.ID
 	t.asked.Each(func(to int) { n.send(to, m) })
 	n.Out = append(n.Out, Out{To: NoNode, Message: mine, Parents: t.parents, Asked: t.asked})
 }
@@ -304,7 +304,7 @@ func (n *Node) end(now int64, from int, m Message) {
 		}
 	}
 	n.held = slices.DeleteFunc(n.held, func(h held) bool { return h.m.ID == m.ID })
-	t := n.now
+	t := n.running
 	if t == nil || t.ID != m.ID || t.Initiator == n.Self {
 		return
 	}
@@ -317,12 +317,12 @@ func (n *Node) end(now int64, from int, m Message) {
 	next := m
 	next.Reach &^= nodes.Of(n.Self) | t.asked
 	n.finish(next, m)
-	n.goOn(now)
+	n.resumeHeld(now)
 }
 
-// goOn handles the held prepares if no transaction is running.
-func (n *Node) goOn(now int64) {
-	if n.now != nil {
+// resumeHeld handles the held prepares if no transaction is running.
+func (n *Node) resumeHeld(now int64) {
+	if n.running != nil {
 		return
 	}
 	waited := n.held
@@ -334,9 +334,9 @@ func (n *Node) goOn(now int64) {
 
 // Lost tells the Node that a neighbour has gone. If that neighbour's vote is missing, it counts as Retry.
 func (n *Node) Lost(now int64, node int) {
-	n.Near &^= nodes.Of(node)
+	n.Neighbours &^= nodes.Of(node)
 	n.held = slices.DeleteFunc(n.held, func(h held) bool { return h.from == node })
-	t := n.now
+	t := n.running
 	if t == nil {
 		return
 	}
@@ -350,7 +350,7 @@ func (n *Node) Lost(now int64, node int) {
 	} else if n.Awaits(node) {
 		n.Decide(Retry) // Our vote waits for packets that will no longer come.
 	}
-	n.goOn(now)
+	n.resumeHeld(now)
 }
 
 // Tick gives up held prepares and a transaction that have taken too long. It reports whether it aborted the
@@ -361,17 +361,17 @@ func (n *Node) Tick(now int64) (late bool) {
 		n.held = n.held[1:]
 		n.send(h.from, Message{Kind: Retry, ID: h.m.ID, Change: h.m.Change})
 	}
-	if late = n.now != nil && now >= n.now.deadline; late {
+	if late = n.running != nil && now >= n.running.deadline; late {
 		n.drop(Retry)
-		n.goOn(now)
+		n.resumeHeld(now)
 	}
 	return late
 }
 
 // Next returns the time at which Tick has something to do, or 0 if there is no deadline.
 func (n *Node) Next() (at int64) {
-	if n.now != nil {
-		at = n.now.deadline
+	if n.running != nil {
+		at = n.running.deadline
 	}
 	if len(n.held) > 0 && (at == 0 || n.held[0].deadline < at) {
 		at = n.held[0].deadline

@@ -52,8 +52,8 @@ func newNet(t *testing.T, seed int64, size int) *net {
 	for i := range size {
 		for k := range i { // a tree at least, and more
 			if k == i-1 || w.rng.Intn(2) == 0 {
-				w.nodes[i].Near |= nodes.Of(k)
-				w.nodes[k].Near |= nodes.Of(i)
+				w.nodes[i].Neighbours |= nodes.Of(k)
+				w.nodes[k].Neighbours |= nodes.Of(i)
 			}
 		}
 	}
@@ -122,7 +122,7 @@ func (w *net) step() bool {
 	if i := slices.IndexFunc(w.air, func(p packet) bool { return p.at <= w.now }); i >= 0 {
 		p := w.air[i]
 		w.air = slices.Delete(w.air, i, i+1)
-		if to := w.nodes[p.to]; !to.dead && to.Near.Has(p.from) {
+		if to := w.nodes[p.to]; !to.dead && to.Neighbours.Has(p.from) {
 			to.Receive(w.now, p.from, p.m)
 			to.take()
 		}
@@ -176,9 +176,9 @@ func TestNodeDies(t *testing.T) {
 			w.step()
 		}
 		dead := w.nodes[len(w.nodes)-1] // the others stay connected without it
-		dead.dead, dead.wants, dead.now, dead.held = true, 0, nil, nil
+		dead.dead, dead.wants, dead.running, dead.held = true, 0, nil, nil
 		for _, m := range w.nodes {
-			if m.Near.Has(dead.Self) {
+			if m.Neighbours.Has(dead.Self) {
 				m.Lost(w.now, dead.Self)
 				m.take()
 			}
@@ -223,9 +223,9 @@ func TestDisconnect(t *testing.T) {
 		mine, their nodes.Set
 	}{{true, nodes.Of(0, 1, 2), nodes.Of(0, 1, 2)}, {false, nodes.Of(0), nodes.Of(1, 2)}} {
 		w := newNet(t, 1, 3)
-		w.nodes[0].Near, w.nodes[1].Near, w.nodes[2].Near = nodes.Of(1), nodes.Of(0, 2), nodes.Of(1)
+		w.nodes[0].Neighbours, w.nodes[1].Neighbours, w.nodes[2].Neighbours = nodes.Of(1), nodes.Of(0, 2), nodes.Of(1)
 		if c.ring {
-			w.nodes[0].Near, w.nodes[2].Near = nodes.Of(1, 2), nodes.Of(0, 1)
+			w.nodes[0].Neighbours, w.nodes[2].Neighbours = nodes.Of(1, 2), nodes.Of(0, 1)
 		}
 		w.nodes[0].Begin(0, 7, Change{Target: 1, Link: Disconnects}, Vote{Kind: Yes})
 		w.nodes[0].take()
@@ -261,7 +261,7 @@ func TestLostConnectionLeavesNobodyWaiting(t *testing.T) {
 
 // part ends the connection between two nodes, if they have one.
 func (w *net) part(a, b *member) {
-	if !a.Near.Has(b.Self) {
+	if !a.Neighbours.Has(b.Self) {
 		return
 	}
 	a.Lost(w.now, b.Self)

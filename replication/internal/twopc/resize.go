@@ -20,18 +20,18 @@ func (t *transaction) narrow(room uint64) {
 	}
 }
 
-// Tally returns the combined votes on the running transaction so far, or the zero Message if none is running.
-func (n *Node) Tally() Message {
-	if n.now == nil {
+// Votes returns the combined votes on the running transaction so far, or the zero Message if none is running.
+func (n *Node) Votes() Message {
+	if n.running == nil {
 		return Message{}
 	}
-	return n.now.vote()
+	return n.running.vote()
 }
 
 // Offer is like Decide, but for a resize: it supplies our own vote and the room that we have. The initiator
 // offers last, and its offer is the new size.
 func (n *Node) Offer(v Vote, room uint64) {
-	if t := n.now; t != nil && t.waits.Has(n.Self) {
+	if t := n.running; t != nil && t.waits.Has(n.Self) {
 		t.narrow(room)
 		t.result.Primaries |= v.Primaries
 		n.Decide(v.Kind)
@@ -40,14 +40,14 @@ func (n *Node) Offer(v Vote, room uint64) {
 
 // IsRelayed reports whether another node's transaction is running, and has reached us only through third nodes.
 func (n *Node) IsRelayed() bool {
-	t := n.now
+	t := n.running
 	return t != nil && t.Initiator != n.Self && !t.parents.Has(t.Initiator)
 }
 
 // Asked returns the nodes that we have asked to vote on the running transaction.
 func (n *Node) Asked() nodes.Set {
-	if n.now == nil {
+	if n.running == nil {
 		return 0
 	}
-	return n.now.asked
+	return n.running.asked
 }

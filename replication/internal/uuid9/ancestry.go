@@ -10,8 +10,8 @@ import (
 // the generation, its whole history, and then the bitmap UUIDs that the history lacks. An empty list means no
 // generation.
 
-// EncodeDescent returns the bytes of s, which may be nil. They do not say toward which nodes s has its bitmap UUIDs.
-func EncodeDescent(s *Said) (b []byte) {
+// EncodeAncestry returns the bytes of s, which may be nil. They do not say toward which nodes s has its bitmap UUIDs.
+func EncodeAncestry(s *Ancestry) (b []byte) {
 	if s == nil {
 		return nil
 	}
@@ -28,7 +28,7 @@ func EncodeDescent(s *Said) (b []byte) {
 }
 
 // DecodeAncestry is the inverse of EncodeAncestry. It returns nil for no bytes, and with any error.
-func DecodeDescent(b []byte) (*Said, error) {
+func DecodeAncestry(b []byte) (*Ancestry, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
@@ -39,7 +39,7 @@ func DecodeDescent(b []byte) (*Said, error) {
 	for gen := range slices.Chunk(b, 8) {
 		all = append(all, binary.BigEndian.Uint64(gen))
 	}
-	s := &Said{Current: all[0]}
+	s := &Ancestry{Current: all[0]}
 	copy(s.History[:], all[1:])
 	copy(s.Bitmaps[:], all[1+Nodes:])
 	return s, nil

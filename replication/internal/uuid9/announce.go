@@ -6,7 +6,7 @@ import "github.com/urbd/urbd/replication/internal/nodes"
 // announcement.
 
 // Ancestry is a generation with its ancestors, as a node announces it in P_UUIDS110.
-type Said struct {
+type Ancestry struct {
 	Current uint64
 	Bitmaps [Nodes]uint64 // Unknown for the nodes of which it says nothing.
 	History [Nodes]uint64
@@ -22,16 +22,16 @@ const (
 	Reconnect         Flags = 0x100
 	PrimaryLostQuorum Flags = 0x400
 
-	// BitsUntold is urbd's own flag. The node has bits, but announces none because they do not stand for
+	// BitsUnreported is urbd's own flag. The node has bits, but announces none because they do not stand for
 	// changes.
-	BitsUntold Flags = 1 << 40
+	BitsUnreported Flags = 1 << 40
 )
 
 func (f Flags) has(x Flags) bool { return f&x != 0 }
 
-// Say returns the announcement of our generations.
-func (t *Table) Say(f Flags) *Said {
-	s := &Said{Current: t.Current, History: t.History, Flags: f}
+// Announce returns the announcement of our generations.
+func (t *Table) Announce(f Flags) *Ancestry {
+	s := &Ancestry{Current: t.Current, History: t.History, Flags: f}
 	for n, p := range t.Peers {
 		if s.Bitmaps[n] = p.Bitmap; n == t.Self || p.Slot < 0 && p.Bitmap == 0 {
 			s.Bitmaps[n] = Unknown
@@ -48,7 +48,7 @@ type Copy struct{ From, To int }
 // our bitmap UUID toward that node too, and the caller must clear the slots of the nodes in clear. Otherwise
 // that node lacks as much as any other node that stopped at the peer's generation, and the caller must copy
 // the bits as copies says.
-func (t *Table) Hear(peer int, s *Said) (clear nodes.Set, copies []Copy) {
+func (t *Table) Hear(peer int, s *Ancestry) (clear nodes.Set, copies []Copy) {
 	equal := same(s.Current, t.Current)
 	for n := range t.Peers {
 		if p := &t.Peers[n]; n == t.Self || p.Bitmap == 0 || s.Bitmaps[n] != 0 {
@@ -87,7 +87,7 @@ func (t *Table) since(v uint64) int {
 //
 // We keep our previous generation in the history. A kernel forgets it unless a slot names it, and later
 // takes a node that parted from it at that generation for unrelated.
-func (t *Table) FinishTarget(source *Said, began uint64, equal nodes.Set) (outdated nodes.Set) {
+func (t *Table) FinishTarget(source *Ancestry, began uint64, equal nodes.Set) (outdated nodes.Set) {
 	for i := Nodes - 1; i >= 0; i-- { // Push the oldest first, so that the newest ends up in front.
 		t.push(source.History[i])
 	}

@@ -12,7 +12,7 @@ func TestFinishTargetAsCaptured(t *testing.T) {
 	for _, c := range []struct {
 		self, source int
 		own          Table
-		said         *Said
+		said         *Ancestry
 		slots        map[int]uint64
 		history      []uint64
 	}{

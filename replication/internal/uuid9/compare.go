@@ -61,7 +61,7 @@ type Verdict struct {
 
 // Compare decides what a node does with a peer when they connect. The first rule that matches wins. The two
 // nodes come to mirrored results.
-func Compare(l *Link, self, peer *Said) Verdict {
+func Compare(l *Link, self, peer *Ancestry) Verdict {
 	mine, theirs := noData(self.Current), noData(peer.Current)
 	switch {
 	case mine && theirs:
@@ -125,7 +125,7 @@ func (l *Link) ifFailed(source bool) Strategy {
 }
 
 // compareDifferent looks for the point where the generations parted.
-func compareDifferent(l *Link, self, peer *Said) Verdict {
+func compareDifferent(l *Link, self, peer *Ancestry) Verdict {
 	mine, theirs := self.Bitmaps[l.Peer], peer.Bitmaps[l.Self]
 	if counts(theirs, self.Current) {
 		return Verdict{Strategy: TargetUseBitmap, Rule: "bitmap-peer"}
@@ -174,7 +174,7 @@ func lostDisk(primary, peer, since, peerSince uint64) bool {
 func counts(bitmap, v uint64) bool { return bitmap != 0 && bitmap != Unknown && same(bitmap, v) }
 
 // find returns a node other than self toward which s has the bitmap UUID v, or -1.
-func find(s *Said, v uint64, self int) int {
+func find(s *Ancestry, v uint64, self int) int {
 	for n, b := range s.Bitmaps {
 		if n != self && counts(b, v) {
 			return n

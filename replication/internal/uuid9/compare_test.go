@@ -13,8 +13,8 @@ const (
 	genD
 )
 
-func said(current, bitmap uint64, flags Flags, history ...uint64) *Said {
-	s := &Said{Current: current, Flags: flags}
+func said(current, bitmap uint64, flags Flags, history ...uint64) *Ancestry {
+	s := &Ancestry{Current: current, Flags: flags}
 	for n := range s.Bitmaps {
 		s.Bitmaps[n] = Unknown
 	}
@@ -23,7 +23,7 @@ func said(current, bitmap uint64, flags Flags, history ...uint64) *Said {
 	return s
 }
 
-func other(s *Said, node int, bitmap uint64) *Said {
+func other(s *Ancestry, node int, bitmap uint64) *Ancestry {
 	s.Bitmaps[node] = bitmap
 	return s
 }
@@ -34,7 +34,7 @@ func TestRules(t *testing.T) {
 		rule       string
 		want       Strategy
 		link       Link
-		self, peer *Said
+		self, peer *Ancestry
 	}{
 		{"just-created-both", NoSync, Link{}, said(4, 0, 0), said(0, 0, 0)},
 		{"just-created-self", TargetSetBitmap, Link{}, said(4, 0, 0), said(genA, 0, 0)},

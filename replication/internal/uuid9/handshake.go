@@ -10,10 +10,10 @@ import (
 // Handshake decides what becomes of a volume when two nodes connect. It goes by the generations first, then
 // by the disks, and then by the policies. It changes no generations. self must be what the peer was told.
 // Mirrors drbd_sync_handshake of DRBD 9.
-func Handshake(l *Link, self, peer *Said, in *uuid.Input) (uuid.Outcome, Verdict) {
+func Handshake(l *Link, self, peer *Ancestry, in *uuid.Input) (uuid.Outcome, Verdict) {
 	l.Missed(self, peer)
 	// Without any bits, nothing is left to do of a resync whose end was missed.
-	if l.Version >= 124 && in.Self.DirtyBits == 0 && in.Peer.DirtyBits == 0 && !(self.Flags | peer.Flags).has(BitsUntold) {
+	if l.Version >= 124 && in.Self.DirtyBits == 0 && in.Peer.DirtyBits == 0 && !(self.Flags | peer.Flags).has(BitsUnreported) {
 		l.SourceMissedEnd, l.PeerMissedEnd = false, false
 	}
 	v := Compare(l, self, peer)
@@ -30,7 +30,7 @@ func Handshake(l *Link, self, peer *Said, in *uuid.Input) (uuid.Outcome, Verdict
 }
 
 // Toward returns the generations that concern one other node, in the form that 8.4 uses.
-func (s *Said) Toward(node int) uuid.Gen {
+func (s *Ancestry) Toward(node int) uuid.Gen {
 	g := uuid.Gen{Current: s.Current, History: [2]uint64{s.History[0], s.History[1]}}
 	if b := s.Bitmaps[node]; b != Unknown {
 		g.Bitmap = b
@@ -99,7 +99,7 @@ func (s Strategy) certain(primary, peerPrimary bool) Strategy {
 
 // Missed notes in l whether a node has missed the end of a resync as its source. That node still has a
 // bitmap UUID toward a peer which has the same current UUID and no bitmap UUID toward it.
-func (l *Link) Missed(self, peer *Said) {
+func (l *Link) Missed(self, peer *Ancestry) {
 	mine, theirs := self.Bitmaps[l.Peer], peer.Bitmaps[l.Self]
 	if !same(self.Current, peer.Current) || mine == Unknown || theirs == Unknown {
 		return
@@ -110,18 +110,18 @@ func (l *Link) Missed(self, peer *Said) {
 
 // Meet is the handshake of two urbd nodes in a cluster. There the stamps decide within a generation, and the
 // common ancestor may appear as the bitmap UUID toward any node.
-func Meet(l *Link, self, peer *Said, in *uuid.Input) uuid.Outcome {
+func Meet(l *Link, self, peer *Ancestry, in *uuid.Input) uuid.Outcome {
 	in.Self.Gen, in.Peer.Gen = self.Toward(l.Peer), peer.Toward(l.Self)
 	mine, theirs := in.Self.Disk > state.Inconsistent, in.Peer.Disk > state.Inconsistent
 	s := SplitBrainRecover
-	switch kin := self.KinOfDisks(peer, in.Self.Disk, in.Peer.Disk); {
-	case kin == Same || !mine && !theirs:
+	switch relation := self.RelationOfDisks(peer, in.Self.Disk, in.Peer.Disk); {
+	case relation == Same || !mine && !theirs:
 		s = NoSync
-	case kin == Forked && !self.Related(peer):
+	case relation == Forked && !self.Related(peer):
 		s = Unrelated
-	case kin == Older || kin == Forked && !mine:
+	case relation == Older || relation == Forked && !mine:
 		s = TargetUseBitmap
-	case kin == Newer || !theirs:
+	case relation == Newer || !theirs:
 		s = SourceUseBitmap
 	}
 	s = l.discards(s, in)

@@ -15,7 +15,7 @@ func TestHandshake(t *testing.T) {
 	for _, c := range []struct {
 		what              string
 		version           uint32
-		self, peer        *Said
+		self, peer        *Ancestry
 		disk, peerDisk    state.Disk
 		primary, primary2 bool
 		want              uuid.Action
@@ -68,6 +68,6 @@ func TestMissedEnd(t *testing.T) {
 	}
 }
 
-func side(s *Said, primary bool, disk state.Disk) uuid.Side {
+func side(s *Ancestry, primary bool, disk state.Disk) uuid.Side {
 	return uuid.Side{Flags: uuid.Flags(s.Flags) & uuid.FlagsWire84, Primary: primary, Disk: disk}
 }

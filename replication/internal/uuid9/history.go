@@ -22,7 +22,7 @@ const (
 
 // ofAbsentDisks returns the ancestors of s that an absent disk may have. Those are the bitmap UUIDs, the
 // one of day 0 among them, and the first generations after each of them.
-func (s *Said) ofAbsentDisks() (all []uint64) {
+func (s *Ancestry) ofAbsentDisks() (all []uint64) {
 	for n, gen := range s.Bitmaps {
 		if gen == Unknown || noData(gen) || slices.Contains(s.Bitmaps[:n], gen) {
 			continue
@@ -43,7 +43,7 @@ func (s *Said) ofAbsentDisks() (all []uint64) {
 // Remember keeps a nearly full history from dropping generations that absent disks may have, and restores those that it
 // has dropped. from is the ancestry of a disk with the same current generation. Remember reports whether it has changed
 // t.
-func (t *Table) Remember(from *Said) (changed bool) {
+func (t *Table) Remember(from *Ancestry) (changed bool) {
 	if t.History[oldFrom] == 0 || !same(from.Current, t.Current) {
 		return false
 	}
@@ -77,8 +77,8 @@ func (t *Table) ShortHistory() (latest, second uint64) {
 }
 
 // ancestry returns the table's generation with its ancestors.
-func (t *Table) said() *Said {
-	s := &Said{Current: t.Current, History: t.History}
+func (t *Table) ancestry() *Ancestry {
+	s := &Ancestry{Current: t.Current, History: t.History}
 	for n, r := range t.Peers {
 		s.Bitmaps[n] = r.Bitmap
 	}

@@ -10,16 +10,16 @@ func TestHistoryKeepsWhatAnAbsentDiskMayHave(t *testing.T) {
 			table.Peers[n].Slot = -1
 		}
 		table.Peers[1].Slot, table.Peers[2].Slot = 0, 1
-		absent, parent := table.said(), table.Current
+		absent, parent := table.ancestry(), table.Current
 		for i := range 200 {
 			parent = table.Current
 			table.Advance(Child(table.Current, 0, uint64(i+1)<<32), nil, nil)
 			table.setBitmap(1, 0, 0)
 			if i < followed {
-				absent = table.said()
+				absent = table.ancestry()
 			}
-			if kin := absent.KinTo(table.said()); i >= followed && kin != Older {
-				t.Fatalf("a disk that followed %d generations has kin %d after %d of them", followed, kin, i+1)
+			if relation := absent.RelationTo(table.ancestry()); i >= followed && relation != Older {
+				t.Fatalf("a disk that followed %d generations has kin %d after %d of them", followed, relation, i+1)
 			}
 		}
 		if !same(table.History[0], parent) {
@@ -33,7 +33,7 @@ func TestRememberIgnoresAnotherGeneration(t *testing.T) {
 	for i := range table.History {
 		table.History[i] = 0x2000 + 2*uint64(i)
 	}
-	peer := Said{Current: 0x3000}
+	peer := Ancestry{Current: 0x3000}
 	peer.Bitmaps[5] = 0x4000
 	if table.Remember(&peer) || table.had(0x4000) {
 		t.Error("the ancestor of another generation was taken into the history")

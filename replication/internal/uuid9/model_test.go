@@ -73,8 +73,8 @@ func covers(a, b map[int]bool) bool {
 // meet has two nodes connect, and the one that lacks writes synchronised.
 func (m *model) meet(i, k int) (Verdict, bool) {
 	a, b := m.nodes[i], m.nodes[k]
-	v := Compare(&Link{Self: i, Peer: k, Version: 122}, a.Say(0), b.Say(0))
-	w := Compare(&Link{Self: k, Peer: i, Version: 122, ResolveConflicts: true}, b.Say(0), a.Say(0))
+	v := Compare(&Link{Self: i, Peer: k, Version: 122}, a.Announce(0), b.Announce(0))
+	w := Compare(&Link{Self: k, Peer: i, Version: 122, ResolveConflicts: true}, b.Announce(0), a.Announce(0))
 	if w.Strategy != v.Strategy.Mirror() {
 		m.Fatalf("node %d finds %v by %s, node %d %v by %s", i, v.Strategy, v.Rule, k, w.Strategy, w.Rule)
 	}
@@ -116,7 +116,7 @@ func (m *model) tell(part []int) {
 		for _, i := range part {
 			for _, k := range part {
 				if i != k {
-					m.nodes[k].Hear(i, m.nodes[i].Say(0))
+					m.nodes[k].Hear(i, m.nodes[i].Announce(0))
 				}
 			}
 		}
@@ -130,7 +130,7 @@ func (m *model) sync(from, to *modelNode) {
 			equal |= nodes.Of(i)
 		}
 	}
-	to.FinishTarget(from.Say(0), to.Current, equal)
+	to.FinishTarget(from.Announce(0), to.Current, equal)
 	from.Equal(to.Self)
 	to.has = map[int]bool{}
 	for w := range from.has {

@@ -29,17 +29,17 @@ func (f *File) readAL() ([]byte, error) {
 	return area, nil
 }
 
-// Tally returns the sequence number of the activity log, or the zero sequence number if the log cannot be read or is
+// ALSeq returns the sequence number of the activity log, or the zero sequence number if the log cannot be read or is
 // marked as disabled. A disabled log may have been about to move, so its area may hold older blocks.
-func (f *File) Tally() actlog.Tally {
+func (f *File) ALSeq() actlog.Seq {
 	if f.Super.Flags&md.ALDisabled != 0 {
-		return actlog.Tally{}
+		return actlog.Seq{}
 	}
 	area, err := f.readAL()
 	if err != nil {
-		return actlog.Tally{}
+		return actlog.Seq{}
 	}
-	return actlog.ReadTally(area)
+	return actlog.ReadSeq(area)
 }
 
 // Applied is what ApplyAL did.
@@ -65,15 +65,15 @@ func (f *File) ApplyAL() (a Applied, err error) {
 		return a, nil
 	}
 	var r actlog.Replayed
-	tally := f.Tally()
+	alSeq := f.ALSeq()
 	if f.Super.Flags&md.PrimaryInd != 0 {
 		if r, a, err = f.replayIntoBitmap(); err != nil {
 			return a, err
 		}
-	} else if tally.Disk != 0 {
+	} else if alSeq.Disk != 0 {
 		r, _ = f.ReplayAL() // Find the newest transaction, if any. It holds the sequence number, so clearAL must erase it last.
 	}
-	if err := f.clearAL(r, tally); err != nil {
+	if err := f.clearAL(r, alSeq); err != nil {
 		return a, err
 	}
 	f.Super.Flags |= md.ALClean
@@ -111,7 +111,7 @@ func (f *File) replayIntoBitmap() (r actlog.Replayed, a Applied, err error) {
 // transaction. So clearAL keeps the newest transaction while it initialises all other blocks. It then moves that
 // transaction to the block of transaction 0, and initialises this block last. Replay accepts that this block is torn
 // if all other blocks are initialised.
-func (f *File) clearAL(r actlog.Replayed, t actlog.Tally) error {
+func (f *File) clearAL(r actlog.Replayed, t actlog.Seq) error {
 	if r.Valid == 0 {
 		return f.initialiseAL(t)
 	}
@@ -135,7 +135,7 @@ func (f *File) clearAL(r actlog.Replayed, t actlog.Tally) error {
 }
 
 // moveBlock copies a block of the activity log, makes the copy stable, and then initialises the original block.
-func (f *File) moveBlock(from, to int, t actlog.Tally) error {
+func (f *File) moveBlock(from, to int, t actlog.Seq) error {
 	block := make([]byte, actlog.BlockSize)
 	if _, err := f.Device.ReadAt(block, f.blockAt(from)); err != nil {
 		return fmt.Errorf("reading the activity log: %w", err)

@@ -29,7 +29,7 @@ func TestMarkExtents(t *testing.T) {
 		sb, err := md.New(md.V09, s)
 		check(err)
 		sb.EffectiveSize = unit.Extent(24).Sector()
-		f, err := Create(Place{Device: dev, Placement: s.Placement, Capacity: capacity}, sb)
+		f, err := Create(Location{Device: dev, Placement: s.Placement, Capacity: capacity}, sb)
 		check(err)
 		newly, err := f.markExtents(extents)
 		check(err)

@@ -24,9 +24,9 @@ type Needs struct {
 	Asked []unit.Sector
 }
 
-// SumsArea returns where meta data with the layout l leave room for checksums. It returns false if they are external
+// ChecksumsArea returns where meta data with the layout l leave room for checksums. It returns false if they are external
 // or of version 8, or if the volume needs that room.
-func SumsArea(v md.Version, l md.Layout, n Needs) (checksum.Area, bool) {
+func ChecksumsArea(v md.Version, l md.Layout, n Needs) (checksum.Area, bool) {
 	if isInternal := l.Bitmap < l.Superblock; v != md.V09 || !isInternal {
 		return checksum.Area{}, false
 	}
@@ -39,23 +39,23 @@ func SumsArea(v md.Version, l md.Layout, n Needs) (checksum.Area, bool) {
 // CreateWithChecksums is Create for a disk that is to have checksums. Their epoch is made from random. isBlank says
 // that the disk has no data that will stay. If the checksums do not fit beside a volume of the size needs, the disk
 // gets them when it has grown.
-func CreateWithSums(p Place, sb md.Superblock, needs unit.Sector, isBlank bool, random uint64) (*File, error) {
+func CreateWithChecksums(p Location, sb md.Superblock, needs unit.Sector, isBlank bool, random uint64) (*File, error) {
 	f, err := newFile(p, sb)
 	if err != nil {
 		return nil, err
 	}
-	if _, ok := SumsArea(sb.Version, f.Layout, Needs{}); !ok {
+	if _, ok := ChecksumsArea(sb.Version, f.Layout, Needs{}); !ok {
 		return Create(p, sb)
 	}
-	area, fits := SumsArea(sb.Version, f.Layout, Needs{Used: max(needs, sb.EffectiveSize)})
+	area, fits := ChecksumsArea(sb.Version, f.Layout, Needs{Used: max(needs, sb.EffectiveSize)})
 	if !fits {
-		f.Super.Seal = md.SealWanted
+		f.Super.ChecksumEpoch = md.ChecksumsWanted
 		return f.create(f.eraseAnyLabel)
 	}
-	f.Super.Seal = md.DrawSeal(random)
+	f.Super.ChecksumEpoch = md.NewChecksumEpoch(random)
 	return f.create(func() error {
 		block := make([]byte, checksum.BlockBytes)
-		checksum.Label{Seal: uint64(f.Super.Seal), IsBlank: isBlank}.Encode(area, block)
+		checksum.Label{Epoch: uint64(f.Super.ChecksumEpoch), IsBlank: isBlank}.Encode(area, block)
 		return f.put(block, area.LabelAt())
 	})
 }
@@ -65,47 +65,47 @@ func CreateWithSums(p Place, sb md.Superblock, needs unit.Sector, isBlank bool, 
 //
 // If the epoch changes, PlanChecksums stores the superblock. So no data are written under an epoch that is no longer
 // valid.
-func (f *File) PlanSums(random uint64, asked ...unit.Sector) (*checksum.Plan, error) {
+func (f *File) PlanChecksums(random uint64, asked ...unit.Sector) (*checksum.Plan, error) {
 	needs := Needs{Used: f.Super.EffectiveSize, Asked: asked}
-	if needs.Used == 0 && !f.Super.Seal.IsDrawn() { // The disk was never attached, and may have data anywhere.
+	if needs.Used == 0 && !f.Super.ChecksumEpoch.IsActive() { // The disk was never attached, and may have data anywhere.
 		needs.Used = f.Layout.MaxData
 	}
 	_, label, hasLabel := f.label(needs.Used)
-	if f.Super.Version != md.V09 || !f.WantsSums(needs.Used) {
+	if f.Super.Version != md.V09 || !f.WantsChecksums(needs.Used) {
 		return nil, nil
 	}
-	area, fits := SumsArea(f.Super.Version, f.Layout, needs)
+	area, fits := ChecksumsArea(f.Super.Version, f.Layout, needs)
 	switch {
-	case !fits && f.Super.Seal == md.SealWanted:
+	case !fits && f.Super.ChecksumEpoch == md.ChecksumsWanted:
 		return nil, nil
 	case !fits:
-		f.Super.Seal = md.SealWanted
+		f.Super.ChecksumEpoch = md.ChecksumsWanted
 		return nil, f.Store()
-	case hasLabel && f.Super.Seal.IsDrawn() && md.Seal(label.Seal) == f.Super.Seal:
+	case hasLabel && f.Super.ChecksumEpoch.IsActive() && md.ChecksumEpoch(label.Epoch) == f.Super.ChecksumEpoch:
 		return &checksum.Plan{Area: area, Label: label}, nil
 	}
-	f.Super.Seal = md.DrawSeal(random)
-	return NewSums(area, f.Super.Seal), f.Store()
+	f.Super.ChecksumEpoch = md.NewChecksumEpoch(random)
+	return NewChecksums(area, f.Super.ChecksumEpoch), f.Store()
 }
 
-// WantsSums reports whether the disk of a volume of the given size has checksums, or gets them as soon as it has the room.
-func (f *File) WantsSums(size unit.Sector) bool {
-	if f.Super.Seal != md.NoSeal {
-		return f.Super.Seal.WantsSums()
+// WantsChecksums reports whether the disk of a volume of the given size has checksums, or gets them as soon as it has the room.
+func (f *File) WantsChecksums(size unit.Sector) bool {
+	if f.Super.ChecksumEpoch != md.NoChecksumEpoch {
+		return f.Super.ChecksumEpoch.WantsChecksums()
 	}
 	_, _, hasLabel := f.label(size)
 	return hasLabel
 }
 
 // NewChecksums returns the plan of checksums that start empty, under a new epoch.
-func NewSums(area checksum.Area, seal md.Seal) *checksum.Plan {
-	return &checksum.Plan{Area: area, Seal: uint64(seal), IsNew: true}
+func NewChecksums(area checksum.Area, epoch md.ChecksumEpoch) *checksum.Plan {
+	return &checksum.Plan{Area: area, Epoch: uint64(epoch), IsNew: true}
 }
 
 // label reads the label, if its area lies beyond a volume of the given size. A label that cannot be read counts as none.
 // Meta data of version 8 may have one too, from before their conversion.
 func (f *File) label(size unit.Sector) (area checksum.Area, label checksum.Label, ok bool) {
-	if area, ok = SumsArea(md.V09, f.Layout, Needs{Used: size}); !ok {
+	if area, ok = ChecksumsArea(md.V09, f.Layout, Needs{Used: size}); !ok {
 		return area, label, false
 	}
 	block := make([]byte, checksum.BlockBytes)
@@ -116,17 +116,17 @@ func (f *File) label(size unit.Sector) (area checksum.Area, label checksum.Label
 	return area, label, ok
 }
 
-// EraseSums zeroes the checksums of a disk that gives them up, so that nothing of them is left where the volume may grow.
+// EraseChecksums zeroes the checksums of a disk that gives them up, so that nothing of them is left where the volume may grow.
 // It does nothing without a label, or if their area has become a part of a volume of the given size. It erases only the
 // label if the area may have data: with a size of 0, or without an epoch, because an old dump may then have given the size.
 //
 // The label goes last, so that a later call completes what an interruption has left.
-func (f *File) EraseSums(size unit.Sector) error {
+func (f *File) EraseChecksums(size unit.Sector) error {
 	area, _, ok := f.label(size)
 	if !ok {
 		return nil
 	}
-	if size != 0 && f.Super.Seal != md.NoSeal {
+	if size != 0 && f.Super.ChecksumEpoch != md.NoChecksumEpoch {
 		if err := f.zeroSparingly(area.Start, area.LabelAt()-area.Start); err != nil {
 			return fmt.Errorf("erasing the checksums: %w", err)
 		}
@@ -161,18 +161,18 @@ func (f *File) eraseAnyLabel() error {
 	if _, _, hasLabel := f.label(f.Super.EffectiveSize); !hasLabel {
 		return nil
 	}
-	return f.EraseSums(0)
+	return f.EraseChecksums(0)
 }
 
-// CapacityForSums returns the bytes of the smallest device, from s.Capacity on, on which internal meta data of that shape
+// CapacityForChecksums returns the bytes of the smallest device, from s.Capacity on, on which internal meta data of that shape
 // and checksums leave the given size for data. An error is that of a shape which has no layout.
-func CapacityForSums(s md.Shape, size unit.Sector) (uint64, error) {
+func CapacityForChecksums(s md.Shape, size unit.Sector) (uint64, error) {
 	for {
 		l, err := s.Layout()
 		if err != nil {
 			return 0, err
 		}
-		area, _ := SumsArea(md.V09, l, Needs{})
+		area, _ := ChecksumsArea(md.V09, l, Needs{})
 		if area.Start >= size.Bytes() {
 			return s.Capacity, nil
 		}

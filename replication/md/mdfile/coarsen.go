@@ -22,11 +22,11 @@ func (f *File) Coarsen(bytesPerBit uint32) (*File, error) {
 	}
 	sb := f.Super
 	sb.BytesPerBit = bytesPerBit
-	to, err := newFile(f.Place, sb)
+	to, err := newFile(f.Location, sb)
 	if err != nil {
 		return nil, err
 	}
-	if err := f.carrySums(to, func() error { return f.coarsenTo(to) }); err != nil {
+	if err := f.carryChecksums(to, func() error { return f.coarsenTo(to) }); err != nil {
 		return nil, err
 	}
 	return to, nil

@@ -12,20 +12,20 @@ import (
 //
 // Whenever the power fails, the device has the new meta data, or the old ones with their UUIDs and a void bitmap.
 func (f *File) Rewrite(sb md.Superblock, isMarked bool) (*File, error) {
-	to, err := newFittingFile(f.Place, sb)
+	to, err := newFittingFile(f.Location, sb)
 	if err != nil {
 		return nil, err
 	}
-	tally, void := f.Tally(), *f
+	alSeq, void := f.ALSeq(), *f
 	void.Super.VoidBitmap()
-	void.Super.Seal = md.NoSeal
+	void.Super.ChecksumEpoch = md.NoChecksumEpoch
 	if err := void.Store(); err != nil {
 		return nil, err
 	}
-	if err := f.EraseSums(f.Super.EffectiveSize); err != nil {
+	if err := f.EraseChecksums(f.Super.EffectiveSize); err != nil {
 		return nil, err
 	}
-	if err := to.initialiseAL(tally); err != nil {
+	if err := to.initialiseAL(alSeq); err != nil {
 		return nil, err
 	}
 	if err := to.zero(to.Layout.Bitmap, to.FreshBitmap()); err != nil {

@@ -25,10 +25,10 @@ func TestInterruptedRewrite(t *testing.T) {
 			sb, _ = old.ToV08(0, true) // Force accepts every loss.
 		}
 		sb.Ring.Stripes = 2
-		interruptEverywhere(t, prepare, func(p Place) error {
+		interruptEverywhere(t, prepare, func(p Location) error {
 			_, err := open(t, p).Rewrite(sb, true)
 			return err
-		}, func(p Place, isDone bool) error {
+		}, func(p Location, isDone bool) error {
 			f, err := Open(p)
 			if err != nil {
 				return err

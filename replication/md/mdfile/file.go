@@ -17,8 +17,8 @@ type Device interface {
 	Sync() error
 }
 
-// Place says where meta data are expected.
-type Place struct {
+// Location says where meta data are expected.
+type Location struct {
 	Device    Device
 	Placement md.Placement
 	Capacity  uint64 // bytes of the device
@@ -27,7 +27,7 @@ type Place struct {
 // File is the meta data of one volume on a device. Changes of Super reach the
 // device with Store.
 type File struct {
-	Place
+	Location
 	Super  md.Superblock
 	Layout md.Layout
 
@@ -38,15 +38,15 @@ type File struct {
 //
 // Errors of md.Decode, md.CheckPlace and md.CheckSettled are returned as they are; anything else
 // is an I/O error.
-func Open(p Place) (*File, error) { return openWith(p, func([]byte) {}) }
+func Open(p Location) (*File, error) { return openWith(p, func([]byte) {}) }
 
 // OpenIgnoringUnknown is Open for meta data that may have unknown flags. DropUnknown then writes
 // them without those flags.
-func OpenIgnoringUnknown(p Place) (*File, error) { return openWith(p, md.ClearUnknown) }
+func OpenIgnoringUnknown(p Location) (*File, error) { return openWith(p, md.ClearUnknown) }
 
 // OpenAsIs is Open without md.CheckSettled. The File keeps the md.Provenance of a later DRBD, so the caller must not
 // change which blocks are marked.
-func OpenAsIs(p Place) (*File, error) {
+func OpenAsIs(p Location) (*File, error) {
 	var provenance md.Provenance
 	f, err := openWith(p, func(block []byte) {
 		if _, err := md.Decode(block); err == nil {
@@ -61,7 +61,7 @@ func OpenAsIs(p Place) (*File, error) {
 }
 
 // openWith lets edit change the superblock in memory before it is decoded.
-func openWith(p Place, edit func(block []byte)) (*File, error) {
+func openWith(p Location, edit func(block []byte)) (*File, error) {
 	at, err := md.Locate(p.Placement, p.Capacity)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func openWith(p Place, edit func(block []byte)) (*File, error) {
 		return nil, fmt.Errorf("reading the superblock at byte %d: %w", at, err)
 	}
 	edit(block)
-	f := &File{Place: p}
+	f := &File{Location: p}
 	if f.Super, err = md.Decode(block); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func openWith(p Place, edit func(block []byte)) (*File, error) {
 // For external meta data, Create may clear only part of the bitmap area, which FreshBitmap computes from the size of
 // the meta data device. The rest is not read until a size has been agreed and its bitmap has been written. Mirrors
 // meta_create_md.
-func Create(p Place, sb md.Superblock) (*File, error) {
+func Create(p Location, sb md.Superblock) (*File, error) {
 	f, err := newFile(p, sb)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (f *File) overwrite(writeBitmap func() error) error {
 	if err != nil {
 		return err
 	}
-	if err := f.initialiseAL(actlog.Tally{}); err != nil {
+	if err := f.initialiseAL(actlog.Seq{}); err != nil {
 		return err
 	}
 	if err := writeBitmap(); err != nil {
@@ -143,7 +143,7 @@ func (f *File) overwrite(writeBitmap func() error) error {
 // opens and its data stay intact, invalidateOld keeps its UUIDs, declares its bitmap void and returns true. Any other
 // superblock is wiped, because another version of the software might accept it.
 func (f *File) invalidateOld() (isVoid bool, err error) {
-	old, err := Open(f.Place)
+	old, err := Open(f.Location)
 	if bad, ok := errors.AsType[*md.Error](err); ok && bad.Problem == md.NoSignature {
 		return false, nil
 	}
@@ -155,13 +155,13 @@ func (f *File) invalidateOld() (isVoid bool, err error) {
 }
 
 // newFile computes the layout of sb at p, and returns a File with that layout. It writes nothing.
-func newFile(p Place, sb md.Superblock) (*File, error) {
+func newFile(p Location, sb md.Superblock) (*File, error) {
 	l, err := sb.Shape(p.Placement, p.Capacity).Layout()
 	if err != nil {
 		return nil, err
 	}
-	sb.Place(l)
-	return &File{Place: p, Super: sb, Layout: l}, nil
+	sb.SetLayout(l)
+	return &File{Location: p, Super: sb, Layout: l}, nil
 }
 
 // FreshBitmap returns how many bytes of the bitmap area Create clears. If a size was already agreed, these bytes
@@ -196,7 +196,7 @@ func (f *File) putSuper(block []byte) error {
 }
 
 // initialiseAL writes a ring that has no transaction, and the sequence number t.
-func (f *File) initialiseAL(t actlog.Tally) error {
+func (f *File) initialiseAL(t actlog.Seq) error {
 	for i := range f.Super.Ring.Blocks() {
 		if err := f.initialiseBlock(i, t); err != nil {
 			return err
@@ -208,7 +208,7 @@ func (f *File) initialiseAL(t actlog.Tally) error {
 func (f *File) blockAt(i int) int64 { return int64(f.Layout.AL) + int64(i)*actlog.BlockSize }
 
 // initialiseBlock writes a block of the activity log without a transaction.
-func (f *File) initialiseBlock(i int, t actlog.Tally) error {
+func (f *File) initialiseBlock(i int, t actlog.Seq) error {
 	block := make([]byte, actlog.BlockSize)
 	t.EncodeInitialised(block)
 	if _, err := f.Device.WriteAt(block, f.blockAt(i)); err != nil {

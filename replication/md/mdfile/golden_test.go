@@ -9,16 +9,16 @@ import (
 	"github.com/urbd/urbd/replication/md/mdtest"
 )
 
-func place(t testing.TB, name string) Place {
+func place(t testing.TB, name string) Location {
 	m := mdtest.Load(t, name)
-	p := Place{m, md.Internal, uint64(m.Size)}
+	p := Location{m, md.Internal, uint64(m.Size)}
 	if strings.Contains(name, "flexext") {
 		p.Placement = md.FlexExternal
 	}
 	return p
 }
 
-func open(t testing.TB, p Place) *File {
+func open(t testing.TB, p Location) *File {
 	t.Helper()
 	f, err := Open(p)
 	if err != nil {
@@ -100,7 +100,7 @@ func TestGoldenApplyAL(t *testing.T) {
 
 func TestGoldenCreate(t *testing.T) {
 	m := mdtest.NewImage(64 << 20)
-	p := Place{m, md.Internal, uint64(m.Size)}
+	p := Location{m, md.Internal, uint64(m.Size)}
 	sb, err := md.New(md.V09, md.DefaultShape(p.Placement, p.Capacity, 3))
 	if err != nil {
 		t.Fatal(err)

@@ -10,11 +10,11 @@ import (
 
 // interruptEverywhere runs change on a disk from prepare, and interrupts it at each write and at each flush. A flush
 // keeps each combination of the three sectors that a superblock uses. check then gets the disk.
-func interruptEverywhere(t *testing.T, prepare func() *File, change func(Place) error, check func(p Place, isDone bool) error) {
+func interruptEverywhere(t *testing.T, prepare func() *File, change func(Location) error, check func(p Location, isDone bool) error) {
 	t.Helper()
 	for kept := -1; kept < 8; kept++ {
 		for n, isDone := 0, false; !isDone; n++ {
-			p := prepare().Place
+			p := prepare().Location
 			faulty, disk := p, p.Device.(*mdtest.Image)
 			faulty.Device = &dying{disk, n}
 			if kept >= 0 {
@@ -46,7 +46,7 @@ func withMarkedPeer(t *testing.T, version md.Version, slots uint32) *File {
 	if version == md.V09 {
 		sb.Peers[farPeer].BitmapIndex = 0
 	}
-	f, _, err := (&Image{Super: sb, Bitmaps: append([]Slot{{{1, 1}}}, make([]Slot, slots-1)...)}).Restore(Place{mdtest.NewImage(size), md.Internal, size})
+	f, _, err := (&Image{Super: sb, Bitmaps: append([]Slot{{{1, 1}}}, make([]Slot, slots-1)...)}).Restore(Location{mdtest.NewImage(size), md.Internal, size})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,14 +80,14 @@ func TestInterruptedOverwrite(t *testing.T) {
 			img := Image{Super: withMarkedPeer(t, md.V09, c.slots).Super, Bitmaps: make([]Slot, c.slots)}
 			img.Super.CurrentUUID = 0xbee0
 			sawVoid := false
-			interruptEverywhere(t, func() *File { return withMarkedPeer(t, c.version, 1) }, func(p Place) (err error) {
+			interruptEverywhere(t, func() *File { return withMarkedPeer(t, c.version, 1) }, func(p Location) (err error) {
 				if c.restores {
 					_, _, err = img.Restore(p)
 				} else {
 					_, err = Create(p, img.Super)
 				}
 				return err
-			}, func(p Place, isDone bool) error {
+			}, func(p Location, isDone bool) error {
 				f, err := Open(p)
 				switch {
 				case err != nil && isDone:
@@ -107,8 +107,8 @@ func TestInterruptedOverwrite(t *testing.T) {
 
 func TestInterruptedForgetPeer(t *testing.T) {
 	interruptEverywhere(t, func() *File { return withMarkedPeer(t, md.V09, 2) },
-		func(p Place) error { return open(t, p).ForgetPeer(farPeer) },
-		func(p Place, _ bool) error {
+		func(p Location) error { return open(t, p).ForgetPeer(farPeer) },
+		func(p Location, _ bool) error {
 			if f := open(t, p); f.Super.SlotTaken(0) {
 				return checkMark(f)
 			}
@@ -119,11 +119,11 @@ func TestInterruptedForgetPeer(t *testing.T) {
 func TestInterruptedConversion(t *testing.T) {
 	for _, pair := range [][2]md.Version{{md.V08, md.V09}, {md.V09, md.V08}} {
 		from, to := withMarkedPeer(t, pair[0], 1).Super, withMarkedPeer(t, pair[1], 1).Super
-		interruptEverywhere(t, func() *File { return withMarkedPeer(t, from.Version, 1) }, func(p Place) error {
+		interruptEverywhere(t, func() *File { return withMarkedPeer(t, from.Version, 1) }, func(p Location) error {
 			f := open(t, p)
 			f.Super = to
 			return f.StoreConverted()
-		}, func(p Place, isDone bool) error {
+		}, func(p Location, isDone bool) error {
 			f, err := Open(p)
 			if err == nil && f.Super != to && (isDone || f.Super != from) {
 				return errors.New("the superblock is neither the old nor the new one")

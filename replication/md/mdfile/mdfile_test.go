@@ -66,7 +66,7 @@ func TestApplyALInterrupted(t *testing.T) {
 func TestCreateInterrupted(t *testing.T) {
 	for n := 0; ; n++ {
 		disk := &brittle{mdtest.NewImage(8 << 20), n}
-		p := Place{disk, md.Internal, 8 << 20}
+		p := Location{disk, md.Internal, 8 << 20}
 		sb, err := md.New(md.V09, md.DefaultShape(p.Placement, p.Capacity, 2))
 		if err != nil {
 			t.Fatal(err)
@@ -85,7 +85,7 @@ func TestCreateInterrupted(t *testing.T) {
 // TestForgetPeer: the slot keeps the promise of a slot without owner.
 func TestForgetPeer(t *testing.T) {
 	disk := mdtest.NewImage(64 << 20)
-	p := Place{disk, md.Internal, 64 << 20}
+	p := Location{disk, md.Internal, 64 << 20}
 	sb, err := md.New(md.V09, md.DefaultShape(p.Placement, p.Capacity, 2))
 	if err != nil {
 		t.Fatal(err)
@@ -136,12 +136,12 @@ func TestRestoreSmaller(t *testing.T) {
 	}
 	for _, size := range []int64{1 << 16, 4 << 20} {
 		disk := mdtest.NewImage(size)
-		if _, _, err := img.Restore(Place{disk, md.Internal, uint64(size)}); err == nil || !disk.Equal(mdtest.NewImage(size)) {
+		if _, _, err := img.Restore(Location{disk, md.Internal, uint64(size)}); err == nil || !disk.Equal(mdtest.NewImage(size)) {
 			t.Errorf("a device of %d bytes was written: %v", size, err)
 		}
 	}
 	img.Super.EffectiveSize = 4096 // An administrator has shrunk the volume in the dump.
-	p := Place{mdtest.NewImage(4 << 20), md.Internal, 4 << 20}
+	p := Location{mdtest.NewImage(4 << 20), md.Internal, 4 << 20}
 	if _, r, err := img.Restore(p); err != nil || open(t, p).Super.EffectiveSize != 4096 {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -160,7 +160,7 @@ func TestGoldenRestore(t *testing.T) {
 		}
 		p := place(t, name)
 		want := open(t, p)
-		img.Super.Place(want.Layout)
+		img.Super.SetLayout(want.Layout)
 		img.Super.ALExtents = want.Super.ALExtents // only a comment in the dump
 		if img.Super != want.Super {
 			t.Errorf("%s:\n%+v\n%+v", name, img.Super, want.Super)
@@ -231,7 +231,7 @@ func FuzzParse(f *testing.F) {
 		if img.Super.Ring.Blocks() > 8192 || img.Super.EffectiveSize > 1<<24 {
 			return
 		}
-		p := Place{mdtest.NewImage(1 << 30), md.Internal, 1 << 30}
+		p := Location{mdtest.NewImage(1 << 30), md.Internal, 1 << 30}
 		file, _, err := img.Restore(p)
 		if err != nil {
 			return
@@ -244,7 +244,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			t.Fatalf("the dump of what was restored: %v", err)
 		}
-		again.Super.Place(file.Layout)
+		again.Super.SetLayout(file.Layout)
 		again.Super.ALExtents = file.Super.ALExtents
 		if again.Super != file.Super {
 			t.Fatalf("\n%+v\n%+v", again.Super, file.Super)
@@ -256,7 +256,7 @@ func FuzzParse(f *testing.F) {
 func TestWords(t *testing.T) {
 	for slots := range uint32(5) {
 		disk := mdtest.NewImage(2 << 30)
-		p := Place{disk, md.Internal, 2 << 30}
+		p := Location{disk, md.Internal, 2 << 30}
 		sb, err := md.New(md.V09, md.DefaultShape(p.Placement, p.Capacity, slots+1))
 		if err != nil {
 			t.Fatal(err)
@@ -308,7 +308,7 @@ func TestMove(t *testing.T) {
 	const small = 256 << 20
 	for _, grown := range []uint64{small + 4096, small + 32768, small + 1<<20, small + 1<<20 + 512, 3 * small} {
 		disk := mdtest.NewImage(small)
-		p := Place{disk, md.Internal, small}
+		p := Location{disk, md.Internal, small}
 		sb, err := md.New(md.V09, md.DefaultShape(p.Placement, p.Capacity, 3))
 		if err != nil {
 			t.Fatal(err)
@@ -337,7 +337,7 @@ func TestMove(t *testing.T) {
 		if got := dump(t, moved); bitmapsOf(got) != bitmapsOf(was) || moved.Super.EffectiveSize != sb.EffectiveSize {
 			t.Errorf("%d bytes: %s", grown, got)
 		}
-		if _, err := Open(Place{disk, md.Internal, small}); err == nil {
+		if _, err := Open(Location{disk, md.Internal, small}); err == nil {
 			t.Errorf("%d bytes: the old meta data are still there", grown)
 		}
 	}
@@ -348,7 +348,7 @@ func TestMove(t *testing.T) {
 func TestMoveBeforeSize(t *testing.T) {
 	const small, grown = 64 << 20, 65 << 20
 	disk := mdtest.NewImage(small)
-	p := Place{disk, md.FlexInternal, small}
+	p := Location{disk, md.FlexInternal, small}
 	sb, err := md.New(md.V09, md.DefaultShape(p.Placement, p.Capacity, 4))
 	if err != nil {
 		t.Fatal(err)

@@ -22,7 +22,7 @@ import (
 // old superblock must not be found again, and the old area becomes part of the data. Mirrors
 // v08_move_internal_md_after_resize.
 func (f *File) Move(capacity uint64) (*File, error) {
-	to, err := newFile(Place{f.Device, f.Placement, capacity}, f.Super)
+	to, err := newFile(Location{f.Device, f.Placement, capacity}, f.Super)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (f *File) Move(capacity uint64) (*File, error) {
 		return nil, errors.New("the device has grown by less than its bitmap would, so the meta data would overwrite the end of the data; " +
 			"nothing was changed. Grow the device by another MiB")
 	}
-	if err := f.carrySums(to, func() error { return f.moveTo(to) }); err != nil {
+	if err := f.carryChecksums(to, func() error { return f.moveTo(to) }); err != nil {
 		return nil, err
 	}
 	return to, nil

@@ -39,7 +39,7 @@ func markedDisk(t *testing.T, version md.Version) *mdtest.Image {
 	sb.EffectiveSize, sb.CurrentUUID = 2_000_000, 0xc0ffee
 	sb.Assign(0, 1)
 	sb.AllocateSlot(1)
-	f, err := Create(Place{disk, md.Internal, sizeBeforeMove}, sb)
+	f, err := Create(Location{disk, md.Internal, sizeBeforeMove}, sb)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,9 +59,9 @@ func markedDisk(t *testing.T, version md.Version) *mdtest.Image {
 
 // checkAttach opens a disk of markedDisk as an attach does, and checks that no bit is lost.
 func checkAttach(disk *mdtest.Image) error {
-	f, err := Open(Place{disk, md.Internal, uint64(disk.Size)})
+	f, err := Open(Location{disk, md.Internal, uint64(disk.Size)})
 	if err != nil {
-		if f, err = Open(Place{disk, md.Internal, sizeBeforeMove}); err != nil {
+		if f, err = Open(Location{disk, md.Internal, sizeBeforeMove}); err != nil {
 			return fmt.Errorf("neither place has meta data: %w", err)
 		}
 		if f, err = f.Move(uint64(disk.Size)); err != nil {
@@ -106,7 +106,7 @@ func TestInterruptedMove(t *testing.T) {
 				for n, isDone := 0, false; !isDone; n++ {
 					disk := markedDisk(t, version)
 					disk.Size += growth
-					_, err := open(t, Place{fault(disk, n), md.Internal, sizeBeforeMove}).Move(uint64(disk.Size))
+					_, err := open(t, Location{fault(disk, n), md.Internal, sizeBeforeMove}).Move(uint64(disk.Size))
 					if err != nil && !errors.Is(err, errBroken) {
 						t.Fatal(err)
 					}
@@ -125,10 +125,10 @@ func TestGrowthAfterAnInterruptedMove(t *testing.T) {
 	for n := 0; ; n++ {
 		disk := markedDisk(t, md.V09)
 		disk.Size += 32 << 10
-		if _, err := open(t, Place{&dying{disk, n}, md.Internal, sizeBeforeMove}).Move(uint64(disk.Size)); !errors.Is(err, errBroken) {
+		if _, err := open(t, Location{&dying{disk, n}, md.Internal, sizeBeforeMove}).Move(uint64(disk.Size)); !errors.Is(err, errBroken) {
 			t.Fatalf("the move has ended with %v, and has left the old superblock", err)
 		}
-		if _, err := Open(Place{disk, md.Internal, sizeBeforeMove}); err != nil {
+		if _, err := Open(Location{disk, md.Internal, sizeBeforeMove}); err != nil {
 			return // From this step on, an attach is refused.
 		}
 		disk.Size += 1 << 20
@@ -141,7 +141,7 @@ func TestGrowthAfterAnInterruptedMove(t *testing.T) {
 // One more sector needs a larger bitmap, and the superblock stays where it is.
 func TestMoveKeepsTheLastBlockOfData(t *testing.T) {
 	disk := markedDisk(t, md.V08)
-	f := open(t, Place{disk, md.Internal, sizeBeforeMove})
+	f := open(t, Location{disk, md.Internal, sizeBeforeMove})
 	f.Super.EffectiveSize = f.Layout.MaxData
 	last, data := int64(f.Layout.MaxData.Bytes())-md.BlockSize, bytes.Repeat([]byte{7}, md.BlockSize)
 	if _, err := disk.WriteAt(data, last); err != nil {

@@ -13,30 +13,30 @@ import (
 // No superblock has an active checksum epoch during the move, and the new epoch is stored last. So after an
 // interruption the next attach chooses another epoch, under which no stored checksum can report corruption.
 
-// carrySums calls change, which replaces the meta data f by to and stores the superblock of to. The checksums move before
+// carryChecksums calls change, which replaces the meta data f by to and stores the superblock of to. The checksums move before
 // that if the new meta data take a part of their area, and afterwards otherwise.
-func (f *File) carrySums(to *File, change func() error) error {
-	from := f.StoredSums()
+func (f *File) carryChecksums(to *File, change func() error) error {
+	from := f.StoredChecksums()
 	if from == nil || to.Layout.Bitmap == f.Layout.Bitmap {
 		return change()
 	}
-	to.Super.Seal = md.SealWanted
+	to.Super.ChecksumEpoch = md.ChecksumsWanted
 	used := cmp.Or(f.Super.EffectiveSize, unit.SectorsOf(from.Start)) // A disk that was never attached may have data anywhere.
-	area, fits := SumsArea(md.V09, to.Layout, Needs{Used: used})
-	plan := NewSums(area, f.Super.Seal.Next())
+	area, fits := ChecksumsArea(md.V09, to.Layout, Needs{Used: used})
+	plan := NewChecksums(area, f.Super.ChecksumEpoch.Next())
 	// Checksums that cannot be moved, as across a bad sector, are backfilled later. That must not make the disk
 	// unusable.
 	move := func() bool { return fits && checksum.MoveStored(*from, *plan, f.Device) == nil }
 
 	isMoved, goesDown := false, to.Layout.Bitmap < f.Layout.Bitmap
 	if goesDown {
-		f.Super.Seal = md.SealWanted
+		f.Super.ChecksumEpoch = md.ChecksumsWanted
 		if err := f.Store(); err != nil {
 			return err
 		}
 		isMoved = move()
 		if !fits {
-			if err := f.EraseSums(f.Super.EffectiveSize); err != nil {
+			if err := f.EraseChecksums(f.Super.EffectiveSize); err != nil {
 				return err
 			}
 		}
@@ -48,7 +48,7 @@ func (f *File) carrySums(to *File, change func() error) error {
 		isMoved = move()
 	}
 	if isMoved {
-		to.Super.Seal = md.Seal(plan.Seal)
+		to.Super.ChecksumEpoch = md.ChecksumEpoch(plan.Epoch)
 	}
 	return to.Store()
 }

@@ -12,35 +12,35 @@ import (
 
 // Wherever the power fails, an attach either finds the checksums whole at their place, or draws a new epoch.
 func TestInterruptedMoveOfChecksums(t *testing.T) {
-	const grown = sumsDisk + 64<<10
+	const grown = checksumsDisk + 64<<10
 	pages := bytes.Repeat([]byte("three pages "), checksum.BlockBytes/4)
 	prepare := func() *File {
-		d := newWithSums(t)
-		d.edit(func(f *File) { f.Super.EffectiveSize = unit.SectorsOf(sumsDisk / 2) })
+		d := newWithChecksums(t)
+		d.edit(func(f *File) { f.Super.EffectiveSize = unit.SectorsOf(checksumsDisk / 2) })
 		f := d.open()
-		return d.must(f, f.put(pages, sumsStart+checksum.BlockBytes))
+		return d.must(f, f.put(pages, checksumsStart+checksum.BlockBytes))
 	}
 	for name, change := range map[string]func(*File) (*File, error){
 		"grow":           func(f *File) (*File, error) { return f.Move(grown) },
-		"slots":          func(f *File) (*File, error) { return f.AddSlots(7, sumsDisk) },
+		"slots":          func(f *File) (*File, error) { return f.AddSlots(7, checksumsDisk) },
 		"slots and grow": func(f *File) (*File, error) { return f.AddSlots(7, grown) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			interruptEverywhere(t, prepare, func(p Place) error {
+			interruptEverywhere(t, prepare, func(p Location) error {
 				f, err := Open(p)
 				if err == nil {
 					_, err = change(f)
 				}
 				return err
-			}, func(p Place, isDone bool) error {
-				f, err := Open(Place{p.Device, md.Internal, grown})
+			}, func(p Location, isDone bool) error {
+				f, err := Open(Location{p.Device, md.Internal, grown})
 				if err != nil {
 					f, err = Open(p)
 				}
 				if err != nil {
 					return err
 				}
-				plan, err := f.PlanSums(99)
+				plan, err := f.PlanChecksums(99)
 				switch {
 				case err != nil:
 					return err

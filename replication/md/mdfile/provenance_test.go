@@ -17,10 +17,10 @@ const noSlot = -1
 
 // laterDisk returns meta data as DRBD 9.3.4 leaves them after "down": the activity log is not called clean, node 1
 // owns the first of three slots, and the given flags are set. One block is marked in markedSlot.
-func laterDisk(t *testing.T, features uint64, peerFlags byte, markedSlot int, change func(*md.Superblock)) (Place, md.Superblock) {
+func laterDisk(t *testing.T, features uint64, peerFlags byte, markedSlot int, change func(*md.Superblock)) (Location, md.Superblock) {
 	t.Helper()
 	const capacity = 64 << 20
-	place := Place{mdtest.NewImage(capacity), md.Internal, capacity}
+	place := Location{mdtest.NewImage(capacity), md.Internal, capacity}
 	sb, err := md.New(md.V09, md.DefaultShape(md.Internal, capacity, 3))
 	if err != nil {
 		t.Fatal(err)
@@ -177,7 +177,7 @@ func TestDumpsOfLaterDRBD(t *testing.T) {
 		{"a fifth feature", laterDump(0x17, "", ""), "of which 0x10 is unknown"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := Place{mdtest.NewImage(1 << 20), md.Internal, 1 << 20}
+			p := Location{mdtest.NewImage(1 << 20), md.Internal, 1 << 20}
 			var f *File
 			img, err := Parse(strings.NewReader(c.dump))
 			if err == nil {
@@ -204,7 +204,7 @@ func TestDumpsOfLaterDRBD(t *testing.T) {
 }
 
 // checkRestoredAsIs restores img, and checks that the next dump gives DRBD its notes back.
-func checkRestoredAsIs(t *testing.T, img *Image, p Place) {
+func checkRestoredAsIs(t *testing.T, img *Image, p Location) {
 	if _, _, err := img.Restore(p); err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,7 @@ type Restored struct {
 //
 // Restore initialises the activity log. So it marks the meta data clean unless they are a Primary's, whatever the dump
 // says. That matters because drbdmeta 9.22 dumps version 8 without flags. Mirrors meta_restore_md.
-func (img *Image) Restore(p Place) (*File, Restored, error) {
+func (img *Image) Restore(p Location) (*File, Restored, error) {
 	sb := img.Super
 	sb.ALExtents = freshALExtents
 	if sb.Flags&md.PrimaryInd == 0 {
@@ -57,7 +57,7 @@ func (img *Image) Restore(p Place) (*File, Restored, error) {
 }
 
 // newFittingFile is newFile for meta data that must be valid, and must leave the data of their agreed size alone.
-func newFittingFile(p Place, sb md.Superblock) (*File, error) {
+func newFittingFile(p Location, sb md.Superblock) (*File, error) {
 	if err := sb.CheckFields(); err != nil {
 		return nil, err
 	}

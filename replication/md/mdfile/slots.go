@@ -50,9 +50,9 @@ func (f *File) AddSlots(slots uint32, capacity uint64) (*File, error) {
 		return nil, fmt.Errorf("reading the bitmap: %w", err)
 	}
 	if to.Layout.Superblock == f.Layout.Superblock {
-		return to, f.carrySums(to, w.inPlace)
+		return to, f.carryChecksums(to, w.inPlace)
 	}
-	return to, f.carrySums(to, w.atNewEnd)
+	return to, f.carryChecksums(to, w.atNewEnd)
 }
 
 func (f *File) internal() bool { return f.Placement == md.Internal || f.Placement == md.FlexInternal }
@@ -62,7 +62,7 @@ func (f *File) internal() bool { return f.Placement == md.Internal || f.Placemen
 func (f *File) withSlots(slots uint32, capacity uint64) (to *File, ok bool) {
 	sb := f.Super
 	sb.MaxPeers = slots
-	to, err := newFile(Place{f.Device, f.Placement, capacity}, sb)
+	to, err := newFile(Location{f.Device, f.Placement, capacity}, sb)
 	if err != nil {
 		return nil, false
 	}
@@ -113,7 +113,7 @@ func (w *widening) atNewEnd() error {
 	if err := w.writeBitmap(true, false); err != nil {
 		return err
 	}
-	if err := w.to.initialiseAL(actlog.Tally{}); err != nil {
+	if err := w.to.initialiseAL(actlog.Seq{}); err != nil {
 		return err
 	}
 	// A superblock spans several sectors. Its first sector has the magic number, so that sector is written last.

@@ -49,7 +49,7 @@ func (c slotCase) build(t *testing.T) (*mdtest.Image, *File, *bitmap.Bitmap) {
 	if c.day0 {
 		sb.Peers[30].BitmapUUID = 0x4440
 	}
-	f, err := Create(Place{disk, c.placement, c.before}, sb)
+	f, err := Create(Location{disk, c.placement, c.before}, sb)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,9 +85,9 @@ func loadBits(t *testing.T, f *File) *bitmap.Bitmap {
 // find looks at the end of the device and then at its old end, as the tools do.
 func (c slotCase) find(t *testing.T, disk Device) *File {
 	t.Helper()
-	f, err := Open(Place{disk, c.placement, c.after})
+	f, err := Open(Location{disk, c.placement, c.after})
 	if bad, ok := errors.AsType[*md.Error](err); ok && bad.Problem == md.NoSignature {
-		f, err = Open(Place{disk, c.placement, c.before})
+		f, err = Open(Location{disk, c.placement, c.before})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func (c slotCase) check(t *testing.T, disk *mdtest.Image, f, was *File, bits *bi
 	t.Helper()
 	want := was.Super
 	want.MaxPeers = f.Super.MaxPeers
-	if want.Place(f.Layout); f.Super != want {
+	if want.SetLayout(f.Layout); f.Super != want {
 		t.Fatalf("the superblock is\n%+v, want\n%+v", f.Super, want)
 	}
 	if _, err := f.ReplayAL(); err != nil {
@@ -219,7 +219,7 @@ func TestAddSlots_NoRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 		sb.EffectiveSize = unit.SectorsOf(c.data)
-		f, err := Create(Place{disk, c.placement, c.before}, sb)
+		f, err := Create(Location{disk, c.placement, c.before}, sb)
 		if err != nil {
 			t.Fatal(err)
 		}

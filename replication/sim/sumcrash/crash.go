@@ -67,7 +67,7 @@ func (l *life) crash() {
 		l.letOthersWrite()
 	case 1:
 		if !l.isHuge() { // A program moves the meta data, and leaves the sums behind.
-			l.storeSeal(md.SealWanted)
+			l.storeEpoch(md.ChecksumsWanted)
 			l.growBy(l.drawGrowth() + 16)
 			l.lose(l.used)
 		}
@@ -85,8 +85,8 @@ func (l *life) crash() {
 func (l *life) stop() {
 	l.tracef("Stop")
 	l.Cover["a stop under load"]++
-	l.editMeta(func(f *mdfile.File) { f.Super.Seal = md.SealWanted })
-	l.mayLoseSeal, l.isStopping = true, true
+	l.editMeta(func(f *mdfile.File) { f.Super.ChecksumEpoch = md.ChecksumsWanted })
+	l.mayLoseEpoch, l.isStopping = true, true
 	l.doubt(l.used)
 	l.settling++
 	l.guard.Stop(func() {
@@ -157,7 +157,7 @@ func (l *life) ask(r checksum.Request) checksum.Result {
 // audit looks all sums up, with a Guard of its own and without faults. A survey has to name the page of each block that has
 // data and no sure sum.
 func (l *life) audit() {
-	l.faults, l.peers, l.isFinal = faults{rot: l.faults.rot}, nil, false
+	l.faults, l.peers, l.isFinal = faults{corruption: l.faults.corruption}, nil, false
 	l.readPlan()
 	l.newGuard(1000)
 	clear(l.sumsSeen)
@@ -246,9 +246,9 @@ func (l *life) placesInOrder() (runs []run) {
 	return runs
 }
 
-// learnAll ends a life without faults, beside a peer that agrees. After a Relearn each block with data has a sure sum, and
+// backfillAll ends a life without faults, beside a peer that agrees. After a Relearn each block with data has a sure sum, and
 // keeps it through a power cut. The life takes only a few pages, because a Relearn reads 4 MiB.
-func (l *life) learnAll() {
+func (l *life) backfillAll() {
 	l.attach()
 	l.peers = []peer{{isFaultless: true}}
 	for _, n := range l.used {
@@ -267,7 +267,7 @@ func (l *life) learnAll() {
 		}
 	}
 	for _, r := range l.placesInOrder() {
-		if result := l.ask(checksum.Request{Kind: checksum.Learn, Off: r.block * blockBytes, Bytes: r.blocks * blockBytes}); result != (checksum.Result{}) {
+		if result := l.ask(checksum.Request{Kind: checksum.Backfill, Off: r.block * blockBytes, Bytes: r.blocks * blockBytes}); result != (checksum.Result{}) {
 			failf("without faults the blocks from %d on are not learnt: %+v", r.block, result)
 		}
 	}
@@ -276,7 +276,7 @@ func (l *life) learnAll() {
 	l.drain()
 	l.disk.dropCache()
 	l.audit()
-	l.auditUnlearnt()
+	l.auditBackfill()
 }
 
 // discardUnusedRegion checks that a discard takes no room in the area.
@@ -294,11 +294,11 @@ func (l *life) discardUnusedRegion() {
 	}
 }
 
-// auditUnlearnt checks that the Host hears of the first block of a region that lacks its sum.
-func (l *life) auditUnlearnt() {
+// auditBackfill checks that the Host hears of the first block of a region that lacks its sum.
+func (l *life) auditBackfill() {
 	if !l.ask(checksum.Request{Kind: checksum.Survey}).Lacks {
-		l.wasToldUnlearnt = false
-		if l.ask(checksum.Request{Kind: checksum.Forget, Bytes: blockBytes}); !l.wasToldUnlearnt || l.guard.Stats().Lacking == 0 {
+		l.wasToldOfBackfill = false
+		if l.ask(checksum.Request{Kind: checksum.Forget, Bytes: blockBytes}); !l.wasToldOfBackfill || l.guard.Stats().Lacking == 0 {
 			failf("a block lacks its sum, and nobody hears of that")
 		}
 	}

@@ -22,12 +22,12 @@ type version struct {
 
 type sector struct {
 	now, stable version
-	rot         []byte // If it is not nil, reads get this until the sector is written.
+	corruption  []byte // If it is not nil, reads get this until the sector is written.
 }
 
 type block struct {
-	sectors    [blockSectors]sector
-	hasZeroRot bool // The whole block has read as zeroes.
+	sectors           [blockSectors]sector
+	hasZeroCorruption bool // The whole block has read as zeroes.
 }
 
 // cached is a version that is in the volatile cache.
@@ -63,16 +63,16 @@ func (d *disk) sector(off uint64) *sector {
 	return &d.block(off / blockBytes).sectors[off%blockBytes/sectorBytes]
 }
 
-// read fills mem with what was written, and with the corruption if showsRot is set.
-func (d *disk) read(off uint64, mem []byte, showsRot bool) {
+// read fills mem with what was written, and with the corruption if showsCorruption is set.
+func (d *disk) read(off uint64, mem []byte, showsCorruption bool) {
 	clear(mem)
 	for at := uint64(0); at < uint64(len(mem)); at += sectorBytes {
 		b, i := d.blocks[(off+at)/blockBytes], (off+at)%blockBytes/sectorBytes
 		switch {
 		case b == nil:
 			at += (blockSectors - 1 - i) * sectorBytes
-		case b.sectors[i].rot != nil && showsRot:
-			copy(mem[at:], b.sectors[i].rot)
+		case b.sectors[i].corruption != nil && showsCorruption:
+			copy(mem[at:], b.sectors[i].corruption)
 		default:
 			copy(mem[at:], b.sectors[i].now.bytes)
 		}
@@ -82,7 +82,7 @@ func (d *disk) read(off uint64, mem []byte, showsRot bool) {
 // put changes a sector as a part of the write with the number d.writes.
 func (d *disk) put(off uint64, content []byte, isDurable bool) {
 	s := d.sector(off)
-	s.now, s.rot = version{bytes.Clone(content), d.writes}, nil
+	s.now, s.corruption = version{bytes.Clone(content), d.writes}, nil
 	if isDurable {
 		s.stable = s.now
 	} else {
@@ -116,22 +116,22 @@ func (d *disk) dropCache() {
 	d.cache = d.cache[:0]
 }
 
-func (b *block) isRotten() bool {
-	return slices.ContainsFunc(b.sectors[:], func(s sector) bool { return s.rot != nil })
+func (b *block) isCorrupt() bool {
+	return slices.ContainsFunc(b.sectors[:], func(s sector) bool { return s.corruption != nil })
 }
 
 func (b *block) heal() {
 	for i := range b.sectors {
-		b.sectors[i].rot = nil
+		b.sectors[i].corruption = nil
 	}
-	b.hasZeroRot = false
+	b.hasZeroCorruption = false
 }
 
-// isZero reports whether a block of data was written with zeroes, or reads as zeroes if showsRot is set.
-func (b *block) isZero(showsRot bool) bool {
+// isZero reports whether a block of data was written with zeroes, or reads as zeroes if showsCorruption is set.
+func (b *block) isZero(showsCorruption bool) bool {
 	return !slices.ContainsFunc(b.sectors[:], func(s sector) bool {
-		if s.rot != nil && showsRot {
-			return !isZero(s.rot)
+		if s.corruption != nil && showsCorruption {
+			return !isZero(s.corruption)
 		}
 		return !isZero(s.now.bytes)
 	})

@@ -135,7 +135,7 @@ func (l *life) landRead(f *flight) {
 		f.errno = errIO
 		copy(f.Mem, litter)
 		l.noteFailedRead(f)
-	case !isSecond && !l.isLearning(&f.Request) && l.chance(l.faults.misread):
+	case !isSecond && !l.isBackfilling(&f.Request) && l.chance(l.faults.misread):
 		f.Mem[valueBytes+l.dice.IntN(24)] ^= 1
 		l.tracef("  misread")
 		l.noteMisread(f)

@@ -26,8 +26,8 @@ func (l *life) judge(r *request, result checksum.Result) {
 	}
 	hasData := func(n uint64) bool { return !l.disk.block(n).isZero(false) }
 	switch {
-	case result.Errno == checksum.ErrnoMismatch && r.Kind == checksum.Relearn:
-		if !r.wasRotten && len(r.misread) == 0 && !r.mayBeStale {
+	case result.Errno == checksum.ErrnoMismatch && r.Kind == checksum.BackfillPage:
+		if !r.wasCorrupt && len(r.misread) == 0 && !r.mayBeStale {
 			failf("false alarm: request %d finds a corrupt block", r.ID)
 		}
 	case result.Errno == checksum.ErrnoMismatch && !r.hasMismatch:
@@ -38,11 +38,11 @@ func (l *life) judge(r *request, result checksum.Result) {
 		if !l.hadErrors {
 			failf("request %d ends with errno %d, and the disk has failed nothing", r.ID, result.Errno)
 		}
-	case r.Kind == checksum.Read, r.Kind == checksum.Examine, r.Kind == checksum.Learn:
+	case r.Kind == checksum.Read, r.Kind == checksum.Examine, r.Kind == checksum.Backfill:
 		l.judgeRead(r, result)
 	case r.Kind == checksum.Vouch:
 		l.judgeOpinion(r, result.Opinion)
-	case r.Kind == checksum.Relearn:
+	case r.Kind == checksum.BackfillPage:
 		l.judgeLesson(r, result)
 	case r.Kind == checksum.FindHole && slices.ContainsFunc(r.hadSums, hasData):
 		failf("one of the blocks %d has a sum of data, and is taken for a hole", r.hadSums)
@@ -87,7 +87,7 @@ func (l *life) judgeRead(r *request, result checksum.Result) {
 		case isRight:
 		case hasSum:
 			failf("request %d serves wrong data of block %d, which has a sum", r.ID, n)
-		case l.faults.rot == 0 && !slices.Contains(r.misread, n) && !r.isOverlaid:
+		case l.faults.corruption == 0 && !slices.Contains(r.misread, n) && !r.isOverlaid:
 			failf("request %d serves wrong data of block %d, which the disk has read rightly", r.ID, n)
 		case !isDoubted || r.isOverlaid:
 		case r.Kind != checksum.Read:
@@ -104,7 +104,7 @@ func (l *life) judgeRead(r *request, result checksum.Result) {
 	if result.Lacks && !mayLack {
 		failf("request %d says that a sum is lacking, and none may be", r.ID)
 	}
-	if r.Kind != checksum.Learn || r.isOverlaid || r.isUpset || r.hasMismatch || l.isStopping {
+	if r.Kind != checksum.Backfill || r.isOverlaid || r.isUpset || r.hasMismatch || l.isStopping {
 		return
 	}
 	for _, n := range l.usedIn(&r.Request) {
@@ -112,7 +112,7 @@ func (l *life) judgeRead(r *request, result checksum.Result) {
 			l.known[n].isRight = true
 		}
 	}
-	if result.Lacks && !l.hadErrors && l.faults.rot == 0 {
+	if result.Lacks && !l.hadErrors && l.faults.corruption == 0 {
 		failf("request %d has not learnt all sums, and nothing has disturbed it", r.ID)
 	}
 }
@@ -124,10 +124,10 @@ func (l *life) judgeOpinion(r *request, o checksum.Opinion) {
 	for _, n := range l.usedIn(&r.Request) {
 		data, isRight := l.served(r, n)
 		bit := uint64(1) << (n - r.Off/blockBytes)
-		switch isVouched, isRotten := o.Vouched&bit != 0, o.Rotten&bit != 0; {
-		case isRight && isRotten && !l.known[n].mayBeTainted, !isRight && isVouched && !isZero(data):
+		switch isVouched, isCorrupt := o.Vouched&bit != 0, o.Corrupt&bit != 0; {
+		case isRight && isCorrupt && !l.known[n].mayBeTainted, !isRight && isVouched && !isZero(data):
 			failf("request %d has the wrong opinion of block %d", r.ID, n)
-		case isRight && !isVouched && slices.Contains(r.hadHints, n), !isRight && !isRotten && slices.Contains(r.hadSums, n):
+		case isRight && !isVouched && slices.Contains(r.hadHints, n), !isRight && !isCorrupt && slices.Contains(r.hadSums, n):
 			failf("request %d has no opinion of block %d", r.ID, n)
 		}
 	}
@@ -138,7 +138,7 @@ func (l *life) judgeLesson(r *request, result checksum.Result) {
 	used := l.usedIn(&r.Request)
 	if result.IsDisputed {
 		l.Cover["a block is disputed"]++
-		if !r.wasRotten && len(r.misread) == 0 && !r.mayBeStale && !slices.ContainsFunc(used, func(n uint64) bool { return l.known[n].mayBeDisputed }) {
+		if !r.wasCorrupt && len(r.misread) == 0 && !r.mayBeStale && !slices.ContainsFunc(used, func(n uint64) bool { return l.known[n].mayBeDisputed }) {
 			failf("request %d finds a dispute, and all copies are equal", r.ID)
 		}
 	}

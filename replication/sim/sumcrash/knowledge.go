@@ -30,7 +30,7 @@ func (l *life) hasSum(n uint64) bool { return l.known[n].isRight && !l.mayBeHint
 // forget lets the Guard lose the entry of a block. Corruption that reads as zeroes could fit a stale entry, so it ends.
 func (l *life) forget(n uint64) {
 	l.known[n].isRight, l.known[n].isStored = false, false
-	if b := l.disk.blocks[n]; b != nil && b.isRotten() && b.hasZeroRot {
+	if b := l.disk.blocks[n]; b != nil && b.isCorrupt() && b.hasZeroCorruption {
 		b.heal()
 		for _, r := range l.requests {
 			r.misread = append(r.misread, n)
@@ -154,7 +154,7 @@ func (l *life) noteMisread(f *flight) {
 func (l *life) noteSecondRead(f *flight) {
 	l.mayFail = l.mayFail[:0]
 	for _, n := range l.usedIn(&f.Request) {
-		if k := l.known[n]; l.disk.block(n).isRotten() || l.hasUnreportedLoss() || k.mayBeTainted {
+		if k := l.known[n]; l.disk.block(n).isCorrupt() || l.hasUnreportedLoss() || k.mayBeTainted {
 			l.mayFail, k.wasRefused = append(l.mayFail, n), true
 		}
 	}
@@ -179,7 +179,7 @@ func (l *life) noteStart(r *request) {
 		if l.hasSum(n) {
 			r.hadSums = append(r.hadSums, n)
 		}
-		r.wasRotten = r.wasRotten || l.disk.block(n).isRotten()
+		r.wasCorrupt = r.wasCorrupt || l.disk.block(n).isCorrupt()
 	}
 }
 

@@ -21,8 +21,8 @@ type Report struct {
 
 // faults are the probabilities of what goes wrong.
 type faults struct {
-	read, misread, write, flush, rot float64
-	atOnce                           float64 // An operation ends before Issue returns.
+	read, misread, write, flush, corruption float64
+	atOnce                                  float64 // An operation ends before Issue returns.
 }
 
 type life struct {
@@ -34,7 +34,7 @@ type life struct {
 	disk   disk
 	flying []*flight
 	faults faults
-	meta   mdfile.Place
+	meta   mdfile.Location
 
 	firstCapacity uint64 // The disk may shrink to so many bytes.
 	end           uint64 // Requests stay below this block.
@@ -43,9 +43,9 @@ type life struct {
 	peers     []peer
 	isFinal   bool // No disk that is away can have a better copy.
 	questions []*question
-	told      checksum.Request // The range of a call of ServedInDoubt, until its read has ended.
+	told      checksum.Request // The range of a call of ServedUnverified, until its read has ended.
 
-	mayLoseSeal bool // The next attach has a cause to draw a new epoch.
+	mayLoseEpoch bool // The next attach has a cause to draw a new epoch.
 
 	plan   checksum.Plan
 	guard  *checksum.Guard
@@ -64,7 +64,7 @@ type life struct {
 	known                 map[uint64]*knowledge
 	mayBeHinted           map[uint64]bool // By the number of the page.
 	mayLabelBeOld         bool            // The last write of the label has failed.
-	wasToldUnlearnt       bool
+	wasToldOfBackfill     bool
 	errors, areaWrites    int
 	mayFail               []uint64 // These blocks of the last second read may fail their sums.
 	hadErrors             bool     // The disk has failed an operation of this Guard, or misread its sums.
@@ -85,7 +85,7 @@ func Live(seed uint64, log func(string)) Report {
 			l.run()
 			l.crash()
 		}
-		l.learnAll()
+		l.backfillAll()
 	})
 	return l.Report
 }
@@ -144,8 +144,8 @@ func (l *life) run() {
 			l.launch(&checksum.IO{Kind: checksum.Flush}).isPastGuard = true
 		case k < 60 && len(l.requests) < depth, !l.hasWork():
 			l.startAny()
-		case l.chance(l.faults.rot):
-			l.rot()
+		case l.chance(l.faults.corruption):
+			l.corrupt()
 		default:
 			l.work()
 		}
@@ -179,7 +179,7 @@ func (l *life) drawFaults() {
 	some := func(p float64) float64 { return []float64{0, 0, p / 5, p}[l.dice.IntN(4)] }
 	l.faults.read, l.faults.misread, l.faults.write, l.faults.flush, l.faults.atOnce = some(0.1), some(0.1), some(0.1), some(0.5), some(0.5)
 	if l.chance(0.4) {
-		l.faults = faultsOf(l.faults.rot, l.faults.atOnce)
+		l.faults = faultsOf(l.faults.corruption, l.faults.atOnce)
 	}
 	l.wanders = []float64{0.1, 0.5, 1}[l.dice.IntN(3)]
 }
@@ -192,7 +192,7 @@ func (l *life) tick() {
 	}
 	if len(l.flying) == 0 && len(l.memory.given) < l.memory.limit {
 		for _, r := range l.requests {
-			if len(l.questions) > 0 && r.Kind != checksum.Read && r.Kind != checksum.Learn && r.Kind != checksum.Relearn {
+			if len(l.questions) > 0 && r.Kind != checksum.Read && r.Kind != checksum.Backfill && r.Kind != checksum.BackfillPage {
 				failf("request %d waits for a peer", r.ID)
 			}
 		}
@@ -225,7 +225,7 @@ func (l *life) settle() {
 func (l *life) pause() {
 	wasLoaded, faults := l.isLoaded, l.faults
 	if l.isLoaded = false; l.chance(0.8) {
-		l.faults = faultsOf(faults.rot, faults.atOnce)
+		l.faults = faultsOf(faults.corruption, faults.atOnce)
 	}
 	isOpening := func(f *flight) bool { return f.IsOwn && f.FUA } // An opening outlasts a request that has failed.
 	for ; len(l.requests) > 0 || l.movingTo != nil || slices.ContainsFunc(l.flying, isOpening); l.tick() {
@@ -259,7 +259,9 @@ func (l *life) pause() {
 	l.isLoaded, l.faults = wasLoaded, faults
 }
 
-func faultsOf(rot, atOnce float64) faults { return faults{rot: rot, atOnce: atOnce} }
+func faultsOf(corruption, atOnce float64) faults {
+	return faults{corruption: corruption, atOnce: atOnce}
+}
 
 // settleAll waits for a Settle. That has to end a Relearn, and to close its region too.
 func (l *life) settleAll() {
@@ -317,9 +319,9 @@ func (l *life) idle() {
 }
 
 var kindNames = map[checksum.Kind]string{
-	checksum.Read: "read", checksum.Examine: "examine", checksum.Vouch: "vouch", checksum.Learn: "learn", checksum.FindHole: "find hole", checksum.Write: "write",
+	checksum.Read: "read", checksum.Examine: "examine", checksum.Vouch: "vouch", checksum.Backfill: "learn", checksum.FindHole: "find hole", checksum.Write: "write",
 	checksum.Discard: "discard", checksum.WriteZeroes: "write zeroes", checksum.Clear: "clear", checksum.Flush: "flush",
-	checksum.Lookup: "look up", checksum.Forget: "forget", checksum.Survey: "survey", checksum.Relearn: "relearn", checksum.Probe: "probe",
+	checksum.Lookup: "look up", checksum.Forget: "forget", checksum.Survey: "survey", checksum.BackfillPage: "relearn", checksum.Probe: "probe",
 	checksum.ReadAhead: "read ahead",
 }
 

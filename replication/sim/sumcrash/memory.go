@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // memory is the checksum.Memory of one Guard.
@@ -21,7 +21,7 @@ var spareBlocks = sync.Pool{New: func() any { return new([blockBytes]byte) }}
 // spareScratch has room for the label, and twice for the blocks of a question.
 var spareScratch = sync.Pool{New: func() any { return new([mostScratch]byte) }}
 
-const mostScratch = (1 + 2*look.QuestionBlocks) * blockBytes
+const mostScratch = (1 + 2*compare.QuestionBlocks) * blockBytes
 
 var litter = bytes.Repeat([]byte{0xa5}, blockBytes)
 

@@ -44,16 +44,16 @@ func (l *life) create() {
 	if l.chance(0.03) {
 		regions = zoneCount + 5
 	}
-	l.meta = mdfile.Place{Device: &l.disk, Placement: md.Internal, Capacity: (regions*regionBlocks - l.dice.Uint64N(regionBlocks/2)) * blockBytes}
+	l.meta = mdfile.Location{Device: &l.disk, Placement: md.Internal, Capacity: (regions*regionBlocks - l.dice.Uint64N(regionBlocks/2)) * blockBytes}
 	super, err := md.New(md.V09, md.DefaultShape(md.Internal, l.meta.Capacity, 1))
 	check("make a superblock", err)
-	_, err = mdfile.CreateWithSums(l.meta, super, 0, true, l.dice.Uint64())
+	_, err = mdfile.CreateWithChecksums(l.meta, super, 0, true, l.dice.Uint64())
 	check("create the meta data", err)
 	l.readPlan()
 	l.editMeta(func(f *mdfile.File) { f.Super.EffectiveSize = unit.SectorsOf(l.plan.Start) })
 	l.firstCapacity = l.meta.Capacity
 	l.drawPlaces()
-	l.faults.rot = []float64{0, 0.05}[l.dice.IntN(2)]
+	l.faults.corruption = []float64{0, 0.05}[l.dice.IntN(2)]
 }
 
 // zoneCount is how many bits the label has for open regions. On a larger disk some regions share a bit.
@@ -76,26 +76,26 @@ func (l *life) editMeta(edit func(*mdfile.File)) {
 
 // readPlan makes the plan as an attach does. Only a life that has given a cause may get a new epoch.
 func (l *life) readPlan() {
-	plan, err := l.openMeta().PlanSums(l.dice.Uint64())
+	plan, err := l.openMeta().PlanChecksums(l.dice.Uint64())
 	switch check("plan the checksums", err); {
 	case plan == nil:
 		failf("the disk has the room for checksums, and goes without")
-	case plan.IsNew && !l.mayLoseSeal:
+	case plan.IsNew && !l.mayLoseEpoch:
 		failf("the disk gets a new epoch without a cause")
 	case plan.IsNew:
 		l.Cover["a new epoch"]++
 		l.doubt(l.used)
 	}
-	l.plan, l.mayLoseSeal = *plan, plan.IsNew // The Guard has yet to write the label.
+	l.plan, l.mayLoseEpoch = *plan, plan.IsNew // The Guard has yet to write the label.
 }
 
 // letOthersWrite plays kernel DRBD, which erases the epoch and knows nothing of checksums. It may let
 // the volume grow over the area, which then has to get room elsewhere.
 func (l *life) letOthersWrite() {
 	l.tracef("another program writes")
-	hasLabel, takesArea := !l.mayLoseSeal, l.chance(0.3) && !l.isHuge()
+	hasLabel, takesArea := !l.mayLoseEpoch, l.chance(0.3) && !l.isHuge()
 	l.editMeta(func(f *mdfile.File) {
-		if f.Super.Seal = md.NoSeal; takesArea {
+		if f.Super.ChecksumEpoch = md.NoChecksumEpoch; takesArea {
 			f.Super.EffectiveSize = f.Layout.MaxData
 		}
 	})
@@ -105,8 +105,8 @@ func (l *life) letOthersWrite() {
 			l.overwrite(n*blockBytes, l.newValue())
 		}
 	}
-	if l.mayLoseSeal = true; takesArea {
-		if plan, err := l.openMeta().PlanSums(l.dice.Uint64()); plan != nil || err != nil {
+	if l.mayLoseEpoch = true; takesArea {
+		if plan, err := l.openMeta().PlanChecksums(l.dice.Uint64()); plan != nil || err != nil {
 			failf("the volume has grown over the checksums, and the disk keeps them: %+v, %v", plan, err)
 		}
 		l.growBy(regionBlocks)
@@ -114,7 +114,7 @@ func (l *life) letOthersWrite() {
 		l.firstCapacity = l.meta.Capacity
 	}
 	if takesArea || !hasLabel { // Nothing says any more that the disk wants checksums, so an administrator adds them.
-		l.editMeta(func(f *mdfile.File) { f.Super.Seal = md.SealWanted })
+		l.editMeta(func(f *mdfile.File) { f.Super.ChecksumEpoch = md.ChecksumsWanted })
 	}
 }
 
@@ -127,5 +127,5 @@ func (l *life) growBy(blocks uint64) {
 func (l *life) resize(capacity uint64) {
 	f, err := l.openMeta().Move(capacity)
 	check("move the meta data", err)
-	l.meta, l.mayLoseSeal = f.Place, true
+	l.meta, l.mayLoseEpoch = f.Location, true
 }

@@ -16,13 +16,13 @@ func (l *life) drawGrowth() uint64 {
 func (l *life) planFor(capacity uint64) checksum.Plan {
 	layout, err := md.DefaultShape(md.Internal, capacity, 1).Layout()
 	check("lay the meta data out", err)
-	area, _ := mdfile.SumsArea(md.V09, layout, mdfile.Needs{})
-	return *mdfile.NewSums(area, md.DrawSeal(l.dice.Uint64()))
+	area, _ := mdfile.ChecksumsArea(md.V09, layout, mdfile.Needs{})
+	return *mdfile.NewChecksums(area, md.NewChecksumEpoch(l.dice.Uint64()))
 }
 
-func (l *life) storeSeal(seal md.Seal) {
-	l.editMeta(func(f *mdfile.File) { f.Super.Seal = seal })
-	l.mayLoseSeal = !seal.IsDrawn()
+func (l *life) storeEpoch(epoch md.ChecksumEpoch) {
+	l.editMeta(func(f *mdfile.File) { f.Super.ChecksumEpoch = epoch })
+	l.mayLoseEpoch = !epoch.IsActive()
 }
 
 // move has the disk grow below the running Guard. A crash may come before the end.
@@ -30,7 +30,7 @@ func (l *life) move() {
 	if l.movingTo != nil || l.isHuge() {
 		return
 	}
-	l.storeSeal(md.SealWanted)
+	l.storeEpoch(md.ChecksumsWanted)
 	l.growBy(l.drawGrowth() + 16)
 	to := l.planFor(l.meta.Capacity)
 	l.movingTo = &to
@@ -43,7 +43,7 @@ func (l *life) move() {
 		}
 		if l.plan.Area, l.movingTo = to.Area, nil; errno == 0 {
 			l.Cover["a move under load"]++
-			l.storeSeal(md.Seal(to.Seal))
+			l.storeEpoch(md.ChecksumEpoch(to.Epoch))
 		}
 	})
 }
@@ -63,7 +63,7 @@ func (l *life) doubtLeftovers(to checksum.Plan) {
 
 // moveStored has a disk without a Guard grow, or shrink to its first size.
 func (l *life) moveStored() {
-	if l.mayLoseSeal || l.isHuge() {
+	if l.mayLoseEpoch || l.isHuge() {
 		return
 	}
 	l.readPlan()
@@ -74,5 +74,5 @@ func (l *life) moveStored() {
 		l.resize(l.firstCapacity)
 		l.doubt(l.usedBetween((l.planFor(l.firstCapacity).Start/blockBytes-1)/regionBlocks*regionBlocks, l.end))
 	}
-	l.mayLoseSeal = false // The sums have moved with the meta data.
+	l.mayLoseEpoch = false // The sums have moved with the meta data.
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // This file plays the core and the other disks. What was written to our disk is the truth, and a peer's copy follows from that.
@@ -17,12 +17,12 @@ import (
 type holding uint8
 
 const (
-	hasNoCopy     holding = iota // Its copy does not count.
-	hasVouched                   // It has the truth, and a sum.
-	hasUnvouched                 // It has the truth without a sum.
-	hasUnknownRot                // Its copy is corrupt, and has no sum.
-	hasKnownRot                  // Its copy fails its sum.
-	hasLaterWrite                // It is a target, and has a write that was never answered, with a sum.
+	hasNoCopy            holding = iota // Its copy does not count.
+	hasVouched                          // It has the truth, and a sum.
+	hasUnvouched                        // It has the truth without a sum.
+	hasUnknownCorruption                // Its copy is corrupt, and has no sum.
+	hasKnownCorruption                  // Its copy fails its sum.
+	hasLaterWrite                       // It is a target, and has a write that was never answered, with a sum.
 )
 
 // peer is a disk in reach. One that is away is not listed.
@@ -34,7 +34,7 @@ type peer struct {
 
 // question is one that has not ended. The peer reads its disk some time before the Guard hears of that.
 type question struct {
-	look.Question
+	compare.Question
 	isAnswered    bool
 	opinion, data []byte
 }
@@ -73,7 +73,7 @@ func (l *life) isHelped(n uint64, hasHint bool) bool {
 }
 
 // Prospect implements checksum.Peers.
-func (l *life) Prospect(d look.Doubt) (next look.Prospect) {
+func (l *life) Prospect(d compare.Unverified) (next compare.Prospect) {
 	where := func(meets func(n uint64) bool) (those uint64) {
 		for mask := d.Blocks; mask != 0; mask &= mask - 1 {
 			if meets(d.First + uint64(bits.TrailingZeros64(mask))) {
@@ -94,7 +94,7 @@ func (l *life) Prospect(d look.Doubt) (next look.Prospect) {
 }
 
 // Ask implements checksum.Peers.
-func (l *life) Ask(q look.Question) {
+func (l *life) Ask(q compare.Question) {
 	l.tracef("  ask %+v", q)
 	l.questions = append(l.questions, &question{Question: q})
 	if l.chance(l.faults.atOnce) {
@@ -117,7 +117,7 @@ func (l *life) answer(q *question) {
 		switch k := l.known[n]; {
 		case k != nil && q.IsTarget && k.isTold:
 			q.opinion, q.data = nil, nil
-		case k != nil && q.WantsData && !q.IsTarget && l.holdingOf(l.peers[q.Node], n) == hasUnknownRot:
+		case k != nil && q.WantsData && !q.IsTarget && l.holdingOf(l.peers[q.Node], n) == hasUnknownCorruption:
 			k.mayBeDisputed = true
 			l.forget(n)
 		}
@@ -133,13 +133,13 @@ func (l *life) readPeer(q *question) {
 	var opinion checksum.Opinion
 	for i := range uint64(len(data) / blockBytes) {
 		h := l.holdingOf(p, first+i)
-		if h >= hasUnknownRot {
+		if h >= hasUnknownCorruption {
 			binary.LittleEndian.PutUint64(data[i*blockBytes:], p.salt^(first+i))
 		}
 		if h == hasVouched || h == hasLaterWrite {
 			opinion.Vouched |= 1 << i
-		} else if h == hasKnownRot {
-			opinion.Rotten |= 1 << i
+		} else if h == hasKnownCorruption {
+			opinion.Corrupt |= 1 << i
 		}
 	}
 	if q.WantsData {
@@ -158,7 +158,7 @@ func (l *life) judgeReplacement(x *checksum.IO) {
 	}
 	p := l.peers[target]
 	l.disk.read(x.Off, l.buffer[:], false)
-	if binary.LittleEndian.Uint64(x.Mem) == p.salt^n && l.holdingOf(peer{isTarget: true, salt: p.salt}, n) != hasUnknownRot {
+	if binary.LittleEndian.Uint64(x.Mem) == p.salt^n && l.holdingOf(peer{isTarget: true, salt: p.salt}, n) != hasUnknownCorruption {
 		copy(l.buffer[:valueBytes], x.Mem)
 	}
 	switch {
@@ -170,16 +170,16 @@ func (l *life) judgeReplacement(x *checksum.IO) {
 	l.Cover["a target's copy is taken"]++
 	l.forget(n)
 	for _, r := range l.requests {
-		r.isOverlaid = r.isOverlaid || r.Kind != checksum.Read && r.Kind != checksum.Relearn && !isChange(r.Kind) && overlap(&r.Request, &x.Request)
+		r.isOverlaid = r.isOverlaid || r.Kind != checksum.Read && r.Kind != checksum.BackfillPage && !isChange(r.Kind) && overlap(&r.Request, &x.Request)
 	}
 }
 
-// ServedInDoubt implements checksum.Peers. The end of that read follows at once.
-func (l *life) ServedInDoubt(off uint64, bytes uint32) {
+// ServedUnverified implements checksum.Peers. The end of that read follows at once.
+func (l *life) ServedUnverified(off uint64, bytes uint32) {
 	l.tracef("  served unverified: block %d+%d", off/blockBytes, bytes/blockBytes)
 	l.Cover["a block is served unverified"]++
 	l.told = checksum.Request{Off: off, Bytes: bytes}
 }
 
-// Unlearnt implements checksum.Host.
-func (l *life) Unlearnt() { l.wasToldUnlearnt = true }
+// NeedsBackfill implements checksum.Host.
+func (l *life) NeedsBackfill() { l.wasToldOfBackfill = true }

@@ -10,15 +10,15 @@ import (
 
 // These are the places in an index that 0.5 knows.
 const (
-	offHash, offSeal, offFlags = 8, 16, 32
-	offCounts, indexBytes05    = 576, 704
+	offHash, offEpoch, offFlags = 8, 16, 32
+	offCounts, indexBytes05     = 576, 704
 )
 
 // writeAs05 leaves a void index as after a crash, or an index without the later fields. To 0.5 a label with an open region
 // is none, so it would draw a new epoch.
 func (l *life) writeAs05() {
 	l.disk.read(l.plan.LabelAt(), l.buffer[:], false)
-	if l.mayLoseSeal || l.buffer[offFlags] > 1 {
+	if l.mayLoseEpoch || l.buffer[offFlags] > 1 {
 		return
 	}
 	l.readPlan()
@@ -28,8 +28,8 @@ func (l *life) writeAs05() {
 	l.regionsOf05 = append(l.regionsOf05, blocks[0]/regionBlocks*regionBlocks)
 	index, le := make([]byte, blockBytes), binary.LittleEndian
 	l.disk.read(at, index, false)
-	isVoid := le.Uint64(index[offSeal:]) != l.plan.Seal || le.Uint64(index[offHash:]) != xxh3.Hash(index[offSeal:]) ||
-		le.Uint64(index[offSeal+8:]) != at || l.chance(0.5)
+	isVoid := le.Uint64(index[offEpoch:]) != l.plan.Epoch || le.Uint64(index[offHash:]) != xxh3.Hash(index[offEpoch:]) ||
+		le.Uint64(index[offEpoch+8:]) != at || l.chance(0.5)
 	l.tracef("release 0.5 writes to the region of block %d, and leaves its index void: %v", blocks[0], isVoid)
 	if isVoid || index[offFlags] != 0 {
 		l.doubt(blocks)
@@ -48,10 +48,10 @@ func (l *life) writeAs05() {
 	if isVoid {
 		clear(index)
 		copy(index, "urbdopen")
-		le.PutUint64(index[offSeal:], l.plan.Seal)
+		le.PutUint64(index[offEpoch:], l.plan.Epoch)
 	} else {
 		clear(index[indexBytes05:])
-		le.PutUint64(index[offHash:], xxh3.Hash(index[offSeal:]))
+		le.PutUint64(index[offHash:], xxh3.Hash(index[offEpoch:]))
 	}
 	l.overwrite(at, index)
 }

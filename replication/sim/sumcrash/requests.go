@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/checksum"
-	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/compare"
 )
 
 // This file draws the places of a life, and the requests.
@@ -27,7 +27,7 @@ func (l *life) drawPlaces() {
 		l.places = append(l.places, min(max(at, placeBlocks)-l.dice.Uint64N(placeBlocks), end-placeBlocks))
 	}
 	for _, first := range l.places[:len(l.places)/4+1] { // One read may ask twice, and two regions may share a bit of the label.
-		for _, twin := range []uint64{first + look.QuestionBlocks, first % (zoneCount * regionBlocks), first + zoneCount*regionBlocks} {
+		for _, twin := range []uint64{first + compare.QuestionBlocks, first % (zoneCount * regionBlocks), first + zoneCount*regionBlocks} {
 			if twin != first && twin+placeBlocks <= end {
 				l.places = append(l.places, twin)
 			}
@@ -76,7 +76,7 @@ type request struct {
 	hadHints               []uint64 // These had to have their sum at least as a hint.
 	isOverlaid             bool     // Another request has changed one of its blocks meanwhile.
 	sharedFirst, sharedEnd uint64   // The blocks of those requests lie between these.
-	wasRotten              bool
+	wasCorrupt             bool
 	isUpset                bool // An error may have kept it from giving sums.
 	mayBeStale             bool // The disk has dropped its cache meanwhile.
 	hasBadEdge             bool // The disk has failed to read a block of which it wants a part.
@@ -86,7 +86,7 @@ type request struct {
 
 var kinds = []checksum.Kind{
 	checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write, checksum.Write,
-	checksum.Read, checksum.Read, checksum.Read, checksum.Read, checksum.Examine, checksum.Learn, checksum.Learn, checksum.FindHole,
+	checksum.Read, checksum.Read, checksum.Read, checksum.Read, checksum.Examine, checksum.Backfill, checksum.Backfill, checksum.FindHole,
 	checksum.Discard, checksum.WriteZeroes, checksum.Clear, checksum.Lookup, checksum.Forget, checksum.Survey, checksum.Probe,
 	checksum.Read, checksum.Read, checksum.Vouch,
 }
@@ -98,7 +98,7 @@ func (l *life) startAny() {
 	}
 	r := checksum.Request{Kind: kinds[l.dice.IntN(len(kinds))], FUA: l.chance(0.1)}
 	if l.chance(0.015) {
-		r.Kind = checksum.Relearn
+		r.Kind = checksum.BackfillPage
 	} else if l.chance(0.004) {
 		r.Kind = checksum.ReadAhead
 	}
@@ -110,20 +110,20 @@ func (l *life) startAny() {
 	first := l.dice.Uint64N(steps)
 	from, end := l.place*blockBytes+first*step, l.place*blockBytes+(first+1+l.dice.Uint64N(steps-first))*step
 	switch r.Kind {
-	case checksum.Examine, checksum.Learn, checksum.Vouch:
+	case checksum.Examine, checksum.Backfill, checksum.Vouch:
 	case checksum.Write:
 		if l.chance(0.1) {
 			l.guard.Prepare(l.places[l.dice.IntN(len(l.places))] * blockBytes)
 		}
 	case checksum.Read:
-		if l.known[l.place+look.QuestionBlocks] != nil && l.chance(0.2) {
-			end = min(end+look.QuestionBlocks*blockBytes, l.end*blockBytes)
+		if l.known[l.place+compare.QuestionBlocks] != nil && l.chance(0.2) {
+			end = min(end+compare.QuestionBlocks*blockBytes, l.end*blockBytes)
 		}
 	case checksum.Forget:
 		if l.chance(0.1) {
 			from, end = l.widen(from, end, checksum.PageBytes)
 		}
-	case checksum.Relearn:
+	case checksum.BackfillPage:
 		r = l.lessonOf(from / blockBytes)
 		from, end = r.Off, r.Off+uint64(r.Bytes)
 	case checksum.Survey, checksum.ReadAhead:
@@ -140,7 +140,7 @@ func (l *life) startAny() {
 
 // lessonOf returns the Relearn of a block's page.
 func (l *life) lessonOf(n uint64) checksum.Request {
-	return checksum.Request{Kind: checksum.Relearn, Off: n / pageBlocks * checksum.PageBytes, Bytes: checksum.PageBytes}
+	return checksum.Request{Kind: checksum.BackfillPage, Off: n / pageBlocks * checksum.PageBytes, Bytes: checksum.PageBytes}
 }
 
 // widen makes some ranges larger, up to the given number of bytes.
@@ -167,16 +167,16 @@ func (l *life) start(asked checksum.Request) {
 				copy(r.Mem[at:], l.newValue())
 			}
 		}
-	case checksum.Read, checksum.Examine, checksum.Learn, checksum.Vouch:
+	case checksum.Read, checksum.Examine, checksum.Backfill, checksum.Vouch:
 		r.Mem = make([]byte, r.Bytes)
 	case checksum.ReadAhead:
 		r.Mem = make([]byte, 2*indexSpacing*blockBytes)
 	case checksum.Lookup:
 		r.Mem = make([]byte, r.Bytes/blockBytes*checksum.SumBytes)
 	}
-	if l.learnsBlindly(r) {
+	if l.backfillsBlindly(r) {
 		for _, n := range l.usedIn(&r.Request) {
-			if b := l.disk.block(n); b.isRotten() {
+			if b := l.disk.block(n); b.isCorrupt() {
 				b.heal()
 				for _, other := range l.requests {
 					other.misread = append(other.misread, n)
@@ -214,15 +214,15 @@ func (l *life) Finish(id uint64, result checksum.Result) {
 	}
 }
 
-// learnsBlindly reports whether nothing can keep a request from learning what it reads. The life has no corruption there: all good
+// backfillsBlindly reports whether nothing can keep a request from learning what it reads. The life has no corruption there: all good
 // disks have agreed on the blocks of a request to Learn.
-func (l *life) learnsBlindly(r *request) bool {
-	return r.Kind == checksum.Learn || r.Kind == checksum.Relearn && l.isFinal
+func (l *life) backfillsBlindly(r *request) bool {
+	return r.Kind == checksum.Backfill || r.Kind == checksum.BackfillPage && l.isFinal
 }
 
-// isLearning reports whether such a request has one of these blocks.
-func (l *life) isLearning(x *checksum.Request) bool {
-	return slices.ContainsFunc(l.requests, func(r *request) bool { return l.learnsBlindly(r) && overlap(&r.Request, x) })
+// isBackfilling reports whether such a request has one of these blocks.
+func (l *life) isBackfilling(x *checksum.Request) bool {
+	return slices.ContainsFunc(l.requests, func(r *request) bool { return l.backfillsBlindly(r) && overlap(&r.Request, x) })
 }
 
 func (r *request) has(block uint64) bool {
@@ -238,24 +238,24 @@ func (l *life) isWantedByChange(n uint64) bool {
 	return slices.ContainsFunc(l.requests, func(r *request) bool { return isChange(r.Kind) && r.has(n) })
 }
 
-// rot has a sector of the present place read as another value, or its whole block as zeroes. Zeroes might fit the entry of
+// corrupt has a sector of the present place read as another value, or its whole block as zeroes. Zeroes might fit the entry of
 // a block whose sum was never stored.
-func (l *life) rot() {
+func (l *life) corrupt() {
 	n := l.place + l.dice.Uint64N(placeBlocks)
-	if l.isLearning(&checksum.Request{Off: n * blockBytes, Bytes: blockBytes}) {
+	if l.isBackfilling(&checksum.Request{Off: n * blockBytes, Bytes: blockBytes}) {
 		return
 	}
 	l.tracef("block %d is corrupted", n)
 	for _, r := range l.requests {
-		r.wasRotten = r.wasRotten || r.has(n)
+		r.wasCorrupt = r.wasCorrupt || r.has(n)
 	}
 	b := l.disk.block(n)
 	if b.isZero(false) || !l.known[n].isRight || l.chance(0.7) {
-		b.sectors[l.dice.IntN(blockSectors)].rot = l.newValue()
+		b.sectors[l.dice.IntN(blockSectors)].corruption = l.newValue()
 		return
 	}
 	for i := range b.sectors {
-		b.sectors[i].rot = []byte{}
+		b.sectors[i].corruption = []byte{}
 	}
-	b.hasZeroRot = true
+	b.hasZeroCorruption = true
 }

@@ -27,10 +27,10 @@ const (
 
 // A fault hits the machine that has the service. mend may be nil.
 type fault struct {
-	name    string
-	outcome outcome
-	cause   func(m *Machine)
-	mend    func(m *Machine)
+	name      string
+	outcome   outcome
+	cause     func(m *Machine)
+	reconnect func(m *Machine)
 }
 
 var faults = []fault{
@@ -39,14 +39,14 @@ var faults = []fault{
 	{"upgrade", stays, upgrade, nil},
 	{"cable", moves, func(m *Machine) { m.Cut() }, func(m *Machine) {
 		m.AwaitPhase(Database, servicefile.Standby) // It lets go while it is still cut off.
-		m.Mend()
+		m.Reconnect()
 	}},
 	{"database", moves, func(m *Machine) { m.Sh("systemctl kill -s KILL " + PostgresUnit(m.t)) }, nil},
 	{"disk", stays, func(m *Machine) { m.hangDisk(true) }, func(m *Machine) { m.hangDisk(false) }},
 	{"move", moves, func(m *Machine) { m.Sh("urbdadm move " + Database) }, nil},
 	{"daemon", mayMove, func(m *Machine) { m.Sh("systemctl kill --kill-whom=main -s KILL urbd") }, nil},
 	{"shutdown", moves, (*Machine).Shutdown, (*Machine).Boot},
-	{"crash loop", moves, (*Machine).BreakShop, (*Machine).MendShop},
+	{"crash loop", moves, (*Machine).BreakShop, (*Machine).RepairShop},
 	{"file system", moves, func(m *Machine) { m.ShutDownFileSystem("/srv/db") }, nil},
 	{"hang", moves, func(m *Machine) { m.Sh("systemctl kill -s STOP " + PostgresUnit(m.t)) }, nil},
 	{"holders", moves, func(m *Machine) {
@@ -124,12 +124,12 @@ func BreakDatabase(all Machines, names []string, withShop bool) {
 		}
 		f.cause(holder)
 		after := clients.AwaitCommit()
-		for f.outcome == moves && after == before && time.Since(begun) < lab.Scale(patience) {
+		for f.outcome == moves && after == before && time.Since(begun) < lab.Scale(timeout) {
 			after = clients.AwaitCommit()
 		}
 		t.Logf("fault %d, %s on %s: %s confirms commits after %.1f s", i+1, name, holder.Name, strings.Fields(after)[0], time.Since(begun).Seconds())
-		if f.mend != nil {
-			f.mend(holder)
+		if f.reconnect != nil {
+			f.reconnect(holder)
 		}
 		all.AwaitWhole(Database)
 		if now := all.AwaitService(Database); now != holder {

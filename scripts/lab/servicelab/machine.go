@@ -19,8 +19,8 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
-// patience is how long a command or an event may take. Three machines in one emulated guest need 90 seconds to start PostgreSQL.
-const patience = 3 * time.Minute
+// timeout is how long a command or an event may take. Three machines in one emulated guest need 90 seconds to start PostgreSQL.
+const timeout = 3 * time.Minute
 
 // A Machine is a node with a systemd.
 type Machine struct {
@@ -51,14 +51,14 @@ func (m *Machine) Boot() {
 	if err := os.Mkdir(m.cgroup, 0o755); err != nil {
 		m.t.Fatal(err)
 	}
-	m.outer = m.StartDaemon(patience, "systemd", "sh", "-ec", `echo $$ >"$0/cgroup.procs"
+	m.outer = m.StartDaemon(timeout, "systemd", "sh", "-ec", `echo $$ >"$0/cgroup.procs"
 		exec unshare --cgroup --ipc --pid --fork --mount --propagation private --mount-proc sh -ec "$1"`, m.cgroup, inner)
 	children, err := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", m.outer.Pid()))
 	if m.pid, _ = strconv.Atoi(strings.TrimSpace(string(children))); m.pid == 0 {
 		m.t.Fatalf("%s: systemd has no process: %v", m.Name, err)
 	}
 	if m.isUnplugged {
-		m.Mend()
+		m.Reconnect()
 		m.isUnplugged = false
 	}
 }
@@ -87,7 +87,7 @@ func (m *Machine) Shutdown() {
 // AwaitReset waits until a program has reset the machine, which is off then.
 func (m *Machine) AwaitReset() {
 	m.t.Helper()
-	m.outer.Wait(patience)
+	m.outer.Wait(timeout)
 	m.CutPower()
 }
 
@@ -102,10 +102,10 @@ func (m *Machine) end() {
 	}
 	// A block device outlives its daemon, and the processes that wait for it cannot end before it does.
 	m.onDevices(devices, (*ublk.Controller).Stop)
-	m.outer.Wait(patience)
+	m.outer.Wait(timeout)
 	m.onDevices(devices, (*ublk.Controller).Delete)
 	m.outer = nil
-	lab.Eventually(m.t, patience, "the end of the control groups of "+m.Name, func() error { return removeGroups(m.cgroup) })
+	lab.Eventually(m.t, timeout, "the end of the control groups of "+m.Name, func() error { return removeGroups(m.cgroup) })
 }
 
 func (m *Machine) onDevices(files []string, do func(*ublk.Controller, context.Context, int) error) {
@@ -116,7 +116,7 @@ func (m *Machine) onDevices(files []string, do func(*ublk.Controller, context.Co
 		if err != nil {
 			m.t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		if err := errors.Join(do(driver, ctx, id), driver.Close()); err != nil {
 			m.t.Errorf("%s: take ublk device %d away: %v", m.Name, id, err)
 		}
@@ -170,7 +170,7 @@ func (m *Machine) Enter(args ...string) []string {
 // TrySh runs a script, and says yes to its question. It returns all that the script has printed.
 func (m *Machine) TrySh(script string) (text string, status int) {
 	m.t.Helper()
-	out, err := m.Exec(patience, "yes\n", m.Enter("sh", "-ec", "exec 2>&1; "+script)...)
+	out, err := m.Exec(timeout, "yes\n", m.Enter("sh", "-ec", "exec 2>&1; "+script)...)
 	if err != nil {
 		m.t.Fatalf("%s# %s: %v", m.Name, script, err)
 	}

@@ -28,12 +28,12 @@ func StartManager(t testing.TB, n *lab.Node, unitFiles map[string]string) {
 	t.Cleanup(func() {
 		if m.outer != nil && m.outer.Running() {
 			m.must(syscall.Kill(m.outer.Pid(), syscall.SIGKILL))
-			m.outer.Wait(patience)
+			m.outer.Wait(timeout)
 		}
-		lab.Eventually(t, patience, "the end of the control groups of "+n.Name, func() error { return removeGroups(m.cgroup) })
+		lab.Eventually(t, timeout, "the end of the control groups of "+n.Name, func() error { return removeGroups(m.cgroup) })
 	})
 	// A user's manager has its socket in $XDG_RUNTIME_DIR/systemd.
-	m.outer = n.StartDaemon(patience, "systemd", "sh", "-ec", `echo $$ >"$0/cgroup.procs"; mkdir -p /run/systemd/system
+	m.outer = n.StartDaemon(timeout, "systemd", "sh", "-ec", `echo $$ >"$0/cgroup.procs"; mkdir -p /run/systemd/system
 		exec env HOME=/run XDG_RUNTIME_DIR=/run XDG_CONFIG_HOME=/etc/manager SYSTEMD_UNIT_PATH=`+ManagerLinks+":"+units+` \
 			SYSTEMD_GENERATOR_PATH=/etc/none SYSTEMD_ENVIRONMENT_GENERATOR_PATH=/etc/none \
 			/lib/systemd/systemd --user --unit=basic.target --log-target=console`, m.cgroup)

@@ -184,7 +184,7 @@ func (c *Clients) session(host string) {
 func (c *Clients) AwaitCommit() (server string) {
 	c.t.Helper()
 	from := time.Now()
-	lab.Eventually(c.t, patience, "a commit through the address", func() error {
+	lab.Eventually(c.t, timeout, "a commit through the address", func() error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for i := len(c.commits) - 1; i >= 0 && c.commits[i].confirmed.After(from); i-- {

@@ -29,7 +29,7 @@ func (m *Machine) Status(resource string) (s servicefile.Status) {
 // Await waits until the promoter of a resource says what is wanted.
 func (m *Machine) Await(resource, what string, isWanted func(servicefile.Status) bool) {
 	m.t.Helper()
-	lab.Eventually(m.t, patience, m.Name+": "+what, func() error {
+	lab.Eventually(m.t, timeout, m.Name+": "+what, func() error {
 		if s := m.Status(resource); !isWanted(s) {
 			return fmt.Errorf("its status is %+v", s)
 		}
@@ -47,7 +47,7 @@ func (m *Machine) AwaitPhase(resource string, phase servicefile.Phase) {
 func (all Machines) AwaitService(resource string) (holder *Machine) {
 	t := all[0].t
 	t.Helper()
-	lab.Eventually(t, patience, "the service", func() (err error) {
+	lab.Eventually(t, timeout, "the service", func() (err error) {
 		for _, m := range all {
 			s := m.Status(resource)
 			if s.Phase == servicefile.Running && !s.LacksAddress {
@@ -64,7 +64,7 @@ func (all Machines) AwaitService(resource string) (holder *Machine) {
 // AwaitLastTurn returns the machine on which a service stays that fails everywhere.
 func (all Machines) AwaitLastTurn(resource string) (holder *Machine) {
 	all[0].t.Helper()
-	lab.Eventually(all[0].t, 2*patience, "the end of the moves", func() error {
+	lab.Eventually(all[0].t, 2*timeout, "the end of the moves", func() error {
 		for _, holder = range all {
 			if holder.Status(resource).FailsEverywhere {
 				return nil
@@ -79,7 +79,7 @@ func (all Machines) AwaitLastTurn(resource string) (holder *Machine) {
 func (all Machines) AwaitWhole(resource string) {
 	for _, m := range all {
 		m.t.Helper()
-		lab.Eventually(m.t, patience, m.Name+": a whole cluster", func() error {
+		lab.Eventually(m.t, timeout, m.Name+": a whole cluster", func() error {
 			text, _ := m.TrySh("urbdsetup status --verbose " + resource)
 			disks := strings.Count(text, "disk:UpToDate") + strings.Count(text, "client:yes")
 			if strings.Count(text, "replication:Established") != len(all)-1 || disks != len(all) || !strings.Contains(text, "quorum:yes") {

@@ -47,8 +47,8 @@ func (m *Machine) InstallShop(more ...string) {
 // BreakShop makes web.service fail at each start, without ever reaching systemd's limit of starts.
 func (m *Machine) BreakShop() { m.Sh("touch /run/broken; systemctl kill -s KILL web") }
 
-// MendShop ends that.
-func (m *Machine) MendShop() { m.Sh("rm /run/broken") }
+// RepairShop ends that.
+func (m *Machine) RepairShop() { m.Sh("rm /run/broken") }
 
 // RunsShop reports whether a process of the shop exists on this machine.
 func (m *Machine) RunsShop() bool {

@@ -43,7 +43,7 @@ var panicked = regexp.MustCompile(`(?m)^.*(^panic: |^fatal error: |engine died).
 
 // repeat runs each row that failed once more, alone. One that passes then counts as passed,
 // and is named as flaky.
-func (t *tally) repeat(ctx context.Context, o options, bin string, all []*rows.Row) {
+func (t *results) repeat(ctx context.Context, o options, bin string, all []*rows.Row) {
 	logs, _ := filepath.Glob(filepath.Join(o.out, "guest-*", "interop", "*urbd*.log"))
 	for _, r := range all {
 		said, failed := t.said[r.Name]
@@ -54,7 +54,7 @@ func (t *tally) repeat(ctx context.Context, o options, bin string, all []*rows.R
 			fmt.Printf("%s does not run again: %s\n", r.Name, strings.TrimSpace(why))
 			continue
 		}
-		alone, second := o, newTally()
+		alone, second := o, newResults()
 		alone.out = filepath.Join(o.out, "again", r.Name)
 		second.silent = true
 		second.guest(ctx, alone, bin, 0, []string{r.Name})

@@ -35,7 +35,7 @@ func TestGrave(t *testing.T) {
 
 // What follows a row that failed is how.
 func TestRowsSay(t *testing.T) {
-	r := newTally()
+	r := newResults()
 	r.read(strings.NewReader("pass one uu:1s\nFAIL two uu:2s\n    uu: B data is \"x\"\npass three uu:1s\nguest ends\n"))
 	if !r.done["one"] || !r.done["three"] || r.failed != 1 || r.said["two"] != "    uu: B data is \"x\"\n" {
 		t.Errorf("done %v, %d failed, said %q", r.done, r.failed, r.said)

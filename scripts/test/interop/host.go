@@ -22,8 +22,8 @@ const (
 	failMark = "FAIL "
 )
 
-// tally counts rows over all guests.
-type tally struct {
+// results counts rows over all guests.
+type results struct {
 	mu     sync.Mutex
 	done   map[string]bool   // by row: passed
 	said   map[string]string // by row that failed: how
@@ -32,8 +32,8 @@ type tally struct {
 	silent bool // what guests tell is not printed
 }
 
-func newTally() *tally {
-	return &tally{done: map[string]bool{}, said: map[string]string{}, rules: map[int]bool{}}
+func newResults() *results {
+	return &results{done: map[string]bool{}, said: map[string]string{}, rules: map[int]bool{}}
 }
 
 // build builds the programs, unless they are given, and returns where they are.
@@ -58,7 +58,7 @@ func outside(ctx context.Context, o options, all []*rows.Row) bool {
 		fmt.Fprintln(os.Stderr, "interop:", err)
 		return false
 	}
-	t := newTally()
+	t := newResults()
 	guests := max(1, min(o.guests, len(all)))
 	var running sync.WaitGroup
 	for g := range guests {
@@ -86,7 +86,7 @@ func outside(ctx context.Context, o options, all []*rows.Row) bool {
 }
 
 // guest runs rows in a machine of their own.
-func (t *tally) guest(ctx context.Context, o options, bin string, number int, share []string) {
+func (t *results) guest(ctx context.Context, o options, bin string, number int, share []string) {
 	dir := filepath.Join(o.out, fmt.Sprintf("guest-%d", number))
 	tables, err := filepath.Abs(o.tables)
 	if err != nil {
@@ -116,7 +116,7 @@ func (t *tally) guest(ctx context.Context, o options, bin string, number int, sh
 	fmt.Printf("guest %d: %v, logs in %s\n", number, r.Took.Round(1e9), dir)
 }
 
-func (t *tally) complain(err error) {
+func (t *results) complain(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.failed++
@@ -124,7 +124,7 @@ func (t *tally) complain(err error) {
 }
 
 // read follows what a guest tells.
-func (t *tally) read(in io.Reader) {
+func (t *results) read(in io.Reader) {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<20)
 	row := ""
@@ -136,7 +136,7 @@ func (t *tally) read(in io.Reader) {
 
 // line takes a line that may belong to row, which failed, and returns to which the next one
 // may.
-func (t *tally) line(row, text string) string {
+func (t *results) line(row, text string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	words := strings.Fields(text)

@@ -20,7 +20,7 @@ const kernelLog = "root-kernel.log"
 var ruleLine = regexp.MustCompile(`drbd \S+ drbd\d+: uuid_compare\(\)=\S+ by rule (\d+)`)
 
 // readRules notes the rules of the UUID handshake in a kernel's log.
-func (t *tally) readRules(path string) {
+func (t *results) readRules(path string) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return // the guest did not get that far, which was said
@@ -43,7 +43,7 @@ func (t *tally) readRules(path string) {
 
 // reportRules says which rules kernels reported. That a rule stays away which a row was
 // written for is a failure.
-func (t *tally) reportRules(o options, all []*rows.Row) {
+func (t *results) reportRules(o options, all []*rows.Row) {
 	var hit, missed []string
 	for _, rule := range rows.HandshakeRules {
 		claimed := false

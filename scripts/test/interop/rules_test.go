@@ -28,7 +28,7 @@ func TestRulesOfARun(t *testing.T) {
 		{"uu", "rule-50-70", 0},
 		{"kk,uu", "no-rule", 0},
 	} {
-		o := &tally{rules: map[int]bool{}}
+		o := &results{rules: map[int]bool{}}
 		o.readRules(log)
 		o.readRules(log + "-missing")
 		o.reportRules(options{pairs: c.pairs}, []*rows.Row{{Name: c.row}})

@@ -63,7 +63,7 @@ func firstCommands(report *health.NodeReport) []health.Command {
 	}
 	for _, r := range report.Resources {
 		for _, f := range r.Findings {
-			if len(f.Commands) > 0 && !f.Lately {
+			if len(f.Commands) > 0 && !f.IsRecent {
 				return f.Commands
 			}
 		}

@@ -182,12 +182,12 @@ func Minor(node, volume int) int { return 10*(node+1) + volume }
 func (o *Options) config() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "global { usage-count no; }\nresource %s {\n", Resource)
-	patience := "ping-timeout 20; ko-count 5;"
+	timeout := "ping-timeout 20; ko-count 5;"
 	if o.Dual {
 		// After two connects have crossed, both nodes wait for socket-check-timeout, which is ping-timeout by default.
-		patience = "ping-timeout 200; socket-check-timeout 20; ko-count 30; allow-two-primaries yes;"
+		timeout = "ping-timeout 200; socket-check-timeout 20; ko-count 30; allow-two-primaries yes;"
 	}
-	timeouts := fmt.Sprintf("ping-int %d; connect-int 1; timeout 9; %s", cmp.Or(o.PingInt, 1), patience)
+	timeouts := fmt.Sprintf("ping-int %d; connect-int 1; timeout 9; %s", cmp.Or(o.PingInt, 1), timeout)
 	if o.NoTimeouts {
 		timeouts = ""
 	}

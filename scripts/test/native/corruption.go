@@ -11,9 +11,9 @@ import (
 
 // This file damages lower disks silently, and tells a daemon's false alarms from its true ones.
 
-// Rot changes one bit of the lower disk of a volume at each of some offsets, without the daemon's knowledge. The change
+// Corrupt changes one bit of the lower disk of a volume at each of some offsets, without the daemon's knowledge. The change
 // outlasts a loss of power.
-func (n *Node) Rot(volume int, offsets ...int64) {
+func (n *Node) Corrupt(volume int, offsets ...int64) {
 	n.t.Helper()
 	for _, at := range offsets {
 		block := n.BlockOnDisk(volume, at)
@@ -39,7 +39,7 @@ func (n *Node) Overwrite(volume int, offset int64, blocks []byte) {
 // ExpectMismatches says that some whole blocks have been damaged.
 func (n *Node) ExpectMismatches(offset int64, bytes int) {
 	for at := offset; at < offset+int64(bytes); at += blockSize {
-		n.rotten = append(n.rotten, at)
+		n.corrupt = append(n.corrupt, at)
 	}
 }
 
@@ -66,14 +66,14 @@ func (n *Node) Mismatches() (count int, _ error) { return n.mismatchesIn(n.daemo
 func (n *Node) TakeMismatches() (count int, err error) {
 	log := n.daemon.Log()
 	count, err = n.mismatchesIn(log[n.mismatchesTaken:])
-	n.mismatchesTaken, n.rotten = len(log), nil
+	n.mismatchesTaken, n.corrupt = len(log), nil
 	return count, err
 }
 
 func (n *Node) mismatchesIn(log string) (count int, _ error) {
 	all := lab.Mismatches(log)
 	for _, m := range all {
-		if !slices.ContainsFunc(n.rotten, func(at int64) bool { return at < m.Offset+m.Bytes && m.Offset < at+blockSize }) {
+		if !slices.ContainsFunc(n.corrupt, func(at int64) bool { return at < m.Offset+m.Bytes && m.Offset < at+blockSize }) {
 			return len(all), fmt.Errorf("%s: a false alarm, because nothing was damaged there: %s", n.Name, m.Line)
 		}
 	}

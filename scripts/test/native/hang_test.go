@@ -57,7 +57,7 @@ func TestReplaceHangingDisk(t *testing.T) {
 
 	a.Run("urbdadm", "detach", Resource)
 	use("disk0")
-	lab.Eventually(t, patience, "the old disk", func() error {
+	lab.Eventually(t, timeout, "the old disk", func() error {
 		_, err := a.Try("urbdadm", "attach", Resource)
 		return err
 	})

@@ -79,7 +79,7 @@ func TestIOErrorDetachAndDiskless(t *testing.T) {
 	a.Run("urbdadm", "primary", Resource)
 	a.Run("urbdadm", "detach", Resource)
 	a.Await("Diskless", disk("Diskless"))
-	o, err := a.Exec(patience, everyOperation, "env", "URI="+a.URI(Minor(0, 0)), "fio", "--minimal", "-")
+	o, err := a.Exec(timeout, everyOperation, "env", "URI="+a.URI(Minor(0, 0)), "fio", "--minimal", "-")
 	if err != nil || o.Status != 0 {
 		t.Fatalf("fio: status %d, %v\n%s%s", o.Status, err, o.Stderr, o.Stdout)
 	}
@@ -107,7 +107,7 @@ func TestIOErrorPassOnAndHandler(t *testing.T) {
 	a.Disk(0).Fail(lab.FailAll)
 	qemuIO(a, Minor(0, 0), "write -P 2 0 1M")
 	a.Await("Diskless", disk("Diskless"))
-	lab.Eventually(t, patience, "the handler", func() error {
+	lab.Eventually(t, timeout, "the handler", func() error {
 		_, err := a.Try("test", "-s", "/run/io-error")
 		return err
 	})

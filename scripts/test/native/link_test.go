@@ -35,9 +35,9 @@ func TestLinkCutUnderLoad(t *testing.T) {
 		if i > 0 {
 			c.Adjust(func(o *Options) { o.Protocol = protocol })
 		}
-		cut, mend := b.Cut, b.Mend
+		cut, heal := b.Cut, b.Reconnect
 		if protocol == "B" { // pull the cable: both see it only by what does not come
-			cut, mend = b.Unplug, b.Plug
+			cut, heal = b.Unplug, b.Plug
 		}
 		a.Run("urbdadm", "primary", Resource)
 		load.Tried.Store(0)
@@ -51,7 +51,7 @@ func TestLinkCutUnderLoad(t *testing.T) {
 		if written := 4 * load.Tried.Load(); changed == 0 || changed > written {
 			t.Errorf("protocol %s: %d KiB out of sync after %d KiB of writes", protocol, changed, written)
 		}
-		mend()
+		heal()
 		c.InSync()
 		if copied := b.Figures(0).Received - before; copied != changed {
 			t.Errorf("protocol %s: %d KiB were copied, %d KiB were out of sync", protocol, copied, changed)
@@ -78,7 +78,7 @@ func TestLinkTwoVolumes(t *testing.T) {
 	}
 	b.Cut()
 	a.Await("loss of the peer", (*Status).Alone)
-	b.Mend()
+	b.Reconnect()
 	a.Await("resync", func(s *Status) bool {
 		p := s.Peers[b.Name]
 		return p.Volumes["0"].Replication == "SyncSource" && p.Volumes["1"].Replication == "SyncSource"
@@ -118,7 +118,7 @@ func TestLinkSuspendedAndKoCount(t *testing.T) {
 		}
 		return nil
 	})
-	b.Mend()
+	b.Reconnect()
 	a.Await("the peer", (*Status).Connected)
 	a.Run("urbdadm", "resume-io", Resource)
 	load.Await(t)

@@ -127,7 +127,7 @@ func (l *Load) Await(t lab.TB) {
 	t.Helper()
 	from := l.Done.Load()
 	l.sprintEnd.Store(from + sprint)
-	lab.Eventually(t, patience, "load", func() error {
+	lab.Eventually(t, timeout, "load", func() error {
 		if now := l.Done.Load(); now < from+50 {
 			return fmt.Errorf("%d requests, then %d", from, now)
 		}
@@ -139,7 +139,7 @@ func (l *Load) Await(t lab.TB) {
 // have the workers counted all answers that were on their way when it was suspended.
 func (l *Load) AwaitHeld(n *Node) {
 	n.t.Helper()
-	lab.Eventually(n.t, patience, "all workers wait", func() error {
+	lab.Eventually(n.t, timeout, "all workers wait", func() error {
 		if held := n.Figures(0).Requests; held != workers {
 			return fmt.Errorf("%d of %d do", held, workers)
 		}
@@ -291,7 +291,7 @@ func (c *Cluster) Compare(l *Load, primary *Node, minor int) {
 	volume := minor % 10
 	withDisk := c.WithDisk()
 	for _, n := range withDisk { // a peer may have been lost meanwhile, which events tell later
-		lab.Eventually(c.t, patience, n.Name+": equal disks", func() error {
+		lab.Eventually(c.t, timeout, n.Name+": equal disks", func() error {
 			if f := n.Figures(volume); f.Replication != "Established" || f.PeerDisk != "UpToDate" || f.OutOfSync != 0 {
 				return fmt.Errorf("%+v", f)
 			}

@@ -98,7 +98,7 @@ func TestActivityLogIsResynced(t *testing.T) {
 	a.Kill()
 	image := filepath.Join(t.TempDir(), "crashed")
 	a.Run("cp", "--sparse=always", a.Disk(0).Path, image)
-	requireTally(t, image)
+	requireCounts(t, image)
 	meta := "drbdmeta --force 0 v09 " + image + " internal "
 	dump := a.Shell(meta + "apply-al >&2; " + meta + "dump-md")
 	found := regexp.MustCompile(`# bits-set (\d+);`).FindStringSubmatch(dump)
@@ -121,16 +121,16 @@ func TestActivityLogIsResynced(t *testing.T) {
 	c.sameDisks()
 }
 
-// requireTally ends the test if the activity log of a disk's image has no sequence number.
-func requireTally(t *testing.T, image string) {
+// requireCounts ends the test if the activity log of a disk's image has no sequence number.
+func requireCounts(t *testing.T, image string) {
 	t.Helper()
 	onDisk(t, image, func(f *os.File) error {
 		info, err := f.Stat()
 		if err != nil {
 			return err
 		}
-		meta, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(info.Size())})
-		if err == nil && meta.Tally().Count == 0 {
+		meta, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: uint64(info.Size())})
+		if err == nil && meta.ALSeq().Count == 0 {
 			t.Fatal("the activity log has no sequence number")
 		}
 		return err
@@ -154,7 +154,7 @@ func TestMetaDataOf84(t *testing.T) {
 	c := New(t, Options{Down: true, DiskMB: 16})
 	c.Each(func(n *Node) {
 		n.Run("urbdmeta", "--force", "0", "v08", n.Disk(0).Path, "internal", "create-md")
-		if o, err := n.Exec(patience, "", "urbdadm", "up", Resource); err != nil || o.Status != 0 || o.Stderr != "" {
+		if o, err := n.Exec(timeout, "", "urbdadm", "up", Resource); err != nil || o.Status != 0 || o.Stderr != "" {
 			t.Errorf("up: %v, status %d\n%s", err, o.Status, o.Stderr)
 		}
 	})

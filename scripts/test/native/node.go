@@ -27,7 +27,7 @@ type Node struct {
 	// takesOver is true from the start of a daemon that follows another, until AwaitTakeOver has seen it ready.
 	takesOver bool
 
-	rotten          []int64 // The offsets of the blocks that the test has damaged.
+	corrupt         []int64 // The offsets of the blocks that the test has damaged.
 	mismatchesTaken int     // TakeMismatches has read so many bytes of the log.
 
 	mu      sync.Mutex
@@ -52,7 +52,7 @@ func (n *Node) Boot() {
 func (n *Node) AwaitTakeOver() {
 	n.t.Helper()
 	if n.takesOver && n.Program == "" {
-		lab.Eventually(n.t, patience, n.Name+": urbd probe ready", func() error { _, err := n.Try("urbd", "probe", "ready"); return err })
+		lab.Eventually(n.t, timeout, n.Name+": urbd probe ready", func() error { _, err := n.Try("urbd", "probe", "ready"); return err })
 	}
 	n.takesOver = false
 }
@@ -110,11 +110,11 @@ func (n *Node) TryUpgradeBy(program string) (string, error) {
 func (n *Node) tryUpgrade(command ...string) (string, error) {
 	n.t.Helper()
 	text, err := n.Try(command...)
-	_, heir, isHandedOver := strings.Cut(text, "handed over to")
+	_, successor, isHandedOver := strings.Cut(text, "handed over to")
 	if err != nil && !isHandedOver {
 		return text, err
 	}
-	found := regexp.MustCompile(`\(pid (\d+)\)`).FindStringSubmatch(heir)
+	found := regexp.MustCompile(`\(pid (\d+)\)`).FindStringSubmatch(successor)
 	if found == nil {
 		n.t.Fatalf("%s: urbd upgrade names no process: %s", n.Name, text)
 	}
@@ -131,7 +131,7 @@ func (n *Node) succeed(pid int) {
 
 // CrashUpgrading kills the daemon a while after it was told to hand over, and tells whether
 // another one has taken over nevertheless.
-func (n *Node) CrashUpgrading(after time.Duration) (heir bool) {
+func (n *Node) CrashUpgrading(after time.Duration) (successor bool) {
 	n.t.Helper()
 	asked := n.Start("upgrade", "urbd", "upgrade")
 	time.Sleep(after) // the moment of the crash
@@ -145,11 +145,11 @@ func (n *Node) CrashUpgrading(after time.Duration) (heir bool) {
 		if _, err := n.Try("urbdsetup", "status"); err != nil {
 			return err
 		}
-		heir = true
+		successor = true
 		n.succeed(pids[0])
 		return nil
 	})
-	return heir
+	return successor
 }
 
 // Socket is where this process finds the NBD server of a volume.
@@ -251,13 +251,13 @@ func (n *Node) look() (s *Status, more <-chan struct{}, silence string) {
 	return n.heard.status(Resource), n.news, n.silence
 }
 
-// patience is how long a state is waited for (scaled).
-const patience = 30 * time.Second
+// timeout is how long a state is waited for (scaled).
+const timeout = 30 * time.Second
 
 // Await waits until events make the status of r0 as wanted, for as long as that status makes progress. what names it.
 func (n *Node) Await(what string, ok func(*Status) bool) *Status {
 	n.t.Helper()
-	deadline := lab.NewDeadline(patience)
+	deadline := lab.NewDeadline(timeout)
 	for {
 		s, more, silence := n.look()
 		if ok(s) {

@@ -27,7 +27,7 @@ func (s *Status) all(state string) bool {
 // logged waits for a line of n's daemon since its log had the length from.
 func (n *Node) logged(from int, text string) {
 	n.t.Helper()
-	lab.Eventually(n.t, patience, n.Name+": log: "+text, func() error {
+	lab.Eventually(n.t, timeout, n.Name+": log: "+text, func() error {
 		if log := n.daemon.Log(); !strings.Contains(log[min(from, len(log)):], text) {
 			return errors.New("not yet")
 		}
@@ -56,7 +56,7 @@ func (c *Cluster) strangers() {
 	b.Run("ip", "addr", "add", "10.77.0.77/32", "dev", "eth0")
 	knockAs := func(from, with string) {
 		b.Run("ip", "route", "replace", a.Addr+"/32", "dev", "eth0", "src", from)
-		lab.Eventually(c.t, patience, "the port, which opens after the state is Connecting", func() error {
+		lab.Eventually(c.t, timeout, "the port, which opens after the state is Connecting", func() error {
 			_, err := b.Try("bash", "-c", "exec >/dev/tcp/"+a.Addr+"/7789 || exit; ("+with+"); true") // the other end may close it meanwhile
 			return err
 		})

@@ -55,7 +55,7 @@ func TestAPlannedEndWaitsForSlowWrites(t *testing.T) {
 			} else if _, err := a.TryUpgrade(); err == nil || !strings.Contains(err.Error(), "for the writes under way") {
 				t.Errorf("the upgrade is not refused for the writes: %v", err)
 			}
-			a.Mend()
+			a.Reconnect()
 			if err := writers.Wait(); err != nil {
 				t.Fatal(err)
 			}

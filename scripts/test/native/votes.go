@@ -50,5 +50,5 @@ func (n *Node) IsHealthy() (healthy bool, text string, err error) {
 // isOver reports whether a finding tells only of the past.
 func isOver(f health.Finding) bool {
 	ofPast := []health.Kind{health.UnstableLink, health.DiskErrors, health.SlowDisk, health.SlowPeer, health.LoggedError, health.DamagedFile}
-	return f.Lately && !slices.ContainsFunc(f.Consequences, func(k health.Kind) bool { return !slices.Contains(ofPast, k) })
+	return f.IsRecent && !slices.ContainsFunc(f.Consequences, func(k health.Kind) bool { return !slices.Contains(ofPast, k) })
 }

@@ -11,7 +11,7 @@ import (
 // findDeadCode fails on a function that no program of any module reaches. For test code it is enough that a test reaches it.
 //
 // deadcode takes each exported method for live if its type may reach reflection, so it does not find all unused methods.
-func (t *tally) findDeadCode() error {
+func (t *outcome) findDeadCode() error {
 	bin, err := deadcode.install()
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ type reach struct {
 	dead  map[function]string // The places of the functions in those packages that they do not reach.
 }
 
-func (t *tally) reachOf(m goModule, bin string, withTests bool) (reach, error) {
+func (t *outcome) reachOf(m goModule, bin string, withTests bool) (reach, error) {
 	r, args := reach{map[string]bool{}, map[function]string{}}, []string{"./..."}
 	if withTests {
 		args = []string{"-test", "-tags", strings.Join(m.tags(), ","), "./..."}

@@ -17,7 +17,7 @@ const (
 
 // guest runs the tests that need ublk. If free is not nil, each line of it lets one more guest
 // run at once, and its end lets all of them; the programs are built meanwhile.
-func guest(t *tally, free *os.File) error {
+func guest(t *outcome, free *os.File) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
 		t.warn("GUEST TESTS SKIPPED, nothing ran on real ublk (URBD_SKIP_GUEST=1)")
 		return nil
@@ -64,7 +64,7 @@ func shortScenarios() ([]string, error) {
 }
 
 // guestNewer is one guest.
-func guestNewer(t *tally) error {
+func guestNewer(t *outcome) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
 		return nil // the stage guest says so
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // interop runs the rows of the differential harness that have the tag of this run's tier, a row as a test.
-func interop(t *tally, flags ...string) error {
+func interop(t *outcome, flags ...string) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
 		t.warn("INTEROP SKIPPED, nothing was compared with kernel DRBD (URBD_SKIP_GUEST=1)")
 		return nil
@@ -25,7 +25,7 @@ func interop(t *tally, flags ...string) error {
 // readRows counts rows, one line each: "pass NAME..." or "FAIL NAME...". After "FLAKY
 // NAME", which says that one of the latter passed when it ran again, follows indented how
 // it had failed.
-func (t *tally) readRows(stage string, r io.Reader) {
+func (t *outcome) readRows(stage string, r io.Reader) {
 	flaky, text := "", ""
 	settle := func() {
 		if flaky != "" {

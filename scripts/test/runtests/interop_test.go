@@ -8,7 +8,7 @@ import (
 
 // A row that passed at its second try counts as passed, and is named.
 func TestReadRows(t *testing.T) {
-	var got tally
+	var got outcome
 	got.readRows("interop", strings.NewReader(`pass one uu:1s
 FAIL two uu:2s
     uu: settled is "no"

@@ -17,7 +17,7 @@ var (
 	deadcode    = tool{"golang.org/x/tools/cmd/deadcode", "v0.54.0"}
 )
 
-func vet(t *tally) error {
+func vet(t *outcome) error {
 	return eachModule(func(m goModule) error {
 		var errs []error
 		for _, args := range m.passes() {
@@ -27,7 +27,7 @@ func vet(t *tally) error {
 	})
 }
 
-func lint(t *tally) error {
+func lint(t *outcome) error {
 	bin, err := staticcheck.install()
 	if err != nil {
 		return err

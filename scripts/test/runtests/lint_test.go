@@ -48,7 +48,7 @@ func TestDeadCodeIsFound(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			plant(t, c.files...)
-			var got tally
+			var got outcome
 			if err := got.findDeadCode(); err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +65,7 @@ func TestVetReachesModulesAndTags(t *testing.T) {
 		"lib/tagged.go", "//go:build rare\n\npackage lib"+mistake,
 		"nested/go.mod", "module nested\n\ngo 1.27\n",
 		"nested/nested.go", "package nested"+mistake)
-	var got tally
+	var got outcome
 	if err := vet(&got); err == nil || got.passed != 1 || got.failed != 2 {
 		t.Errorf("%d passed, %d failed, %v; want a failure for the tag and one for the nested module", got.passed, got.failed, err)
 	}

@@ -28,7 +28,7 @@ import (
 )
 
 // stages are the parts of a run, by name. A command of the unit stages tests several packages at once.
-var stages = map[string]func(*tally) error{
+var stages = map[string]func(*outcome) error{
 	"build":        build,
 	"vet":          vet,
 	"lint":         lint,
@@ -37,9 +37,9 @@ var stages = map[string]func(*tally) error{
 	"race":         testStage("race", 1),
 	"daemons":      testStage("daemons", atOnce),
 	"sim":          simulate,
-	"guest":        func(t *tally) error { return guest(t, nil) },
+	"guest":        func(t *outcome) error { return guest(t, nil) },
 	"guest-newer":  guestNewer,
-	"interop":      func(t *tally) error { return interop(t) },
+	"interop":      func(t *outcome) error { return interop(t) },
 }
 
 func main() {
@@ -82,7 +82,7 @@ const buildFlags = "-trimpath -gcflags=all=-dwarf=false -ldflags=-w"
 
 // build compiles all packages, and links the programs for the stages after it. Stages that
 // begin together would otherwise each do that.
-func build(t *tally) error {
+func build(t *outcome) error {
 	built, err := filepath.Abs("out/built")
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func rarelyCollecting(c *exec.Cmd) *exec.Cmd {
 }
 
 // check runs a tool that is silent when all is well.
-func (t *tally) check(name string, c *exec.Cmd) error {
+func (t *outcome) check(name string, c *exec.Cmd) error {
 	out, err := c.CombinedOutput()
 	t.spent(c)
 	text := strings.TrimSpace(string(out))

@@ -23,8 +23,8 @@ type event struct {
 	FailedBuild string
 }
 
-// tally counts across stages and keeps what has to be said again at the end.
-type tally struct {
+// outcome counts across stages and keeps what has to be said again at the end.
+type outcome struct {
 	passed, failed, skipped int
 	failures                []string
 	warnings                []string
@@ -38,30 +38,30 @@ type tally struct {
 }
 
 // spent notes the CPU time of a command that has ended.
-func (t *tally) spent(c *exec.Cmd) {
+func (t *outcome) spent(c *exec.Cmd) {
 	if s := c.ProcessState; s != nil {
 		t.cpu += s.UserTime() + s.SystemTime()
 	}
 }
 
-func (t *tally) fail(name, text string) {
+func (t *outcome) fail(name, text string) {
 	t.failed++
 	t.failures = append(t.failures, name)
 	fmt.Printf("--- FAIL: %s\n%s\n", name, strings.TrimRight(text, "\n"))
 }
 
-func (t *tally) warn(text string) {
+func (t *outcome) warn(text string) {
 	t.warnings = append(t.warnings, text)
 	fmt.Printf("!!! %s\n", text)
 }
 
 // noteFlaky notes what failed and passed when it ran again, alone.
-func (t *tally) noteFlaky(name, text string) {
+func (t *outcome) noteFlaky(name, text string) {
 	t.flaky = append(t.flaky, fmt.Sprintf("%s failed, and passed when it ran again, alone. It said:\n%s", name, strings.TrimRight(text, "\n")))
 }
 
 // add takes over what another one counted.
-func (t *tally) add(o *tally) {
+func (t *outcome) add(o *outcome) {
 	t.passed, t.failed, t.skipped = t.passed+o.passed, t.failed+o.failed, t.skipped+o.skipped
 	t.failures, t.warnings = append(t.failures, o.failures...), append(t.warnings, o.warnings...)
 	t.flaky = append(t.flaky, o.flaky...)
@@ -69,7 +69,7 @@ func (t *tally) add(o *tally) {
 	t.cpu += o.cpu
 }
 
-func (t *tally) report() {
+func (t *outcome) report() {
 	fmt.Println()
 	for _, w := range t.warnings {
 		fmt.Printf("!!! %s\n", w)
@@ -91,7 +91,7 @@ func (t *tally) report() {
 
 // count runs a command and has read count what it says until its end. A command that
 // fails although nothing that was counted did is an error.
-func (t *tally) count(stage string, c *exec.Cmd, read func(stage string, r io.Reader)) error {
+func (t *outcome) count(stage string, c *exec.Cmd, read func(stage string, r io.Reader)) error {
 	c.Stderr = os.Stderr
 	out, err := c.StdoutPipe()
 	if err != nil {
@@ -111,10 +111,10 @@ func (t *tally) count(stage string, c *exec.Cmd, read func(stage string, r io.Re
 }
 
 // goTest runs a command that writes test events and counts them.
-func (t *tally) goTest(stage string, c *exec.Cmd) error { return t.count(stage, c, t.read) }
+func (t *outcome) goTest(stage string, c *exec.Cmd) error { return t.count(stage, c, t.read) }
 
 // read counts the events of one run until its end.
-func (t *tally) read(stage string, r io.Reader) {
+func (t *outcome) read(stage string, r io.Reader) {
 	s := bufio.NewScanner(r)
 	s.Buffer(nil, 16<<20)
 	packages := map[string]*pkg{}

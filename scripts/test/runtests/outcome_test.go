@@ -48,7 +48,7 @@ func TestRead(t *testing.T) {
 {"Action":"skip","Package":"p","Test":"A"}
 {"Action":"pass","Package":"p"}`, 0, 0, 1},
 	} {
-		var got tally
+		var got outcome
 		got.read("test", strings.NewReader(c.events))
 		if got.passed != c.passed || got.failed != c.failed || got.skipped != c.skipped {
 			t.Errorf("%s: %d passed, %d failed, %d skipped; want %d, %d, %d", name,
@@ -59,7 +59,7 @@ func TestRead(t *testing.T) {
 
 // A test with subtests is not counted itself, but it is the one that runs again.
 func TestFlakyTestWithSubtests(t *testing.T) {
-	var got tally
+	var got outcome
 	got.read("guest", strings.NewReader(`{"Action":"flaky","Package":"p","Test":"TestA","Output":"too late"}
 {"Action":"pass","Package":"p","Test":"TestA/one"}
 {"Action":"pass","Package":"p","Test":"TestA"}

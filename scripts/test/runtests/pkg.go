@@ -93,7 +93,7 @@ func (p *pkg) leaf(name string) bool {
 }
 
 // count adds the package to t after its last event, end.
-func (p *pkg) count(t *tally, stage string, end event, build map[string]*strings.Builder) {
+func (p *pkg) count(t *outcome, stage string, end event, build map[string]*strings.Builder) {
 	passed, failed := t.passed, t.failed
 	isLate := map[string]bool{}
 	for _, name := range p.order {
@@ -131,7 +131,7 @@ func (p *pkg) count(t *tally, stage string, end event, build map[string]*strings
 
 // countTest counts one leaf. A parent counts only when it failed by itself, with
 // every subtest passed.
-func (p *pkg) countTest(t *tally, stage, name string) {
+func (p *pkg) countTest(t *outcome, stage, name string) {
 	result := p.result[name]
 	if !p.leaf(name) && (result != "fail" || p.childFailed(name)) {
 		return

@@ -15,10 +15,10 @@ type lateTest struct {
 
 // retry runs each late test once more. Nothing else may run meanwhile. A test that passes now counts as passed, and is
 // reported as flaky.
-func (t *tally) retry(late []lateTest) {
+func (t *outcome) retry(late []lateTest) {
 	for _, l := range late {
 		fmt.Printf("%s missed a deadline, and runs once more, alone\n", l.name)
-		var second tally
+		var second outcome
 		err := second.goTest("second run of", l.again)
 		t.cpu += second.cpu
 		if err != nil || second.failed > 0 || second.passed == 0 {

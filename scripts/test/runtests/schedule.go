@@ -18,7 +18,7 @@ type run struct {
 	begin time.Time
 
 	mu    sync.Mutex
-	total tally
+	total outcome
 	times []string // a line for each stage that has ended
 }
 
@@ -45,13 +45,13 @@ func (r *run) everything() {
 	var all sync.WaitGroup
 	all.Go(func() { r.inTurn("vet", "lint") })
 	all.Go(func() { r.together("sim", "unit-pure") })
-	all.Go(func() { r.count("guest", func(t *tally) error { return guest(t, free) }) })
+	all.Go(func() { r.count("guest", func(t *outcome) error { return guest(t, free) }) })
 	r.inTurn("daemons", "unit-waiting")
 	if isAll {
 		r.stage("race")
 	}
 	_, _ = io.WriteString(freed, strings.Repeat("\n", vm.AtOnce()-1))
-	r.count("interop", func(t *tally) error { return interop(t, "-guests", fmt.Sprint(max(1, vm.AtOnce()-1))) })
+	r.count("interop", func(t *outcome) error { return interop(t, "-guests", fmt.Sprint(max(1, vm.AtOnce()-1))) })
 	if isAll {
 		r.stage("guest-newer")
 	}
@@ -79,7 +79,7 @@ func (r *run) retry() {
 	if len(r.total.late) == 0 {
 		return
 	}
-	r.count("retry", func(t *tally) error {
+	r.count("retry", func(t *outcome) error {
 		t.retry(r.total.late)
 		return nil
 	})
@@ -102,9 +102,9 @@ func (r *run) together(names ...string) {
 func (r *run) stage(name string) { r.count(name, stages[name]) }
 
 // count runs a stage and adds it to the total. An error of its own counts if no test failed.
-func (r *run) count(name string, stage func(*tally) error) {
+func (r *run) count(name string, stage func(*outcome) error) {
 	fmt.Printf("== %s\n", name)
-	var t tally
+	var t outcome
 	start := time.Now()
 	if err := stage(&t); err != nil && t.failed == 0 {
 		t.fail(name, err.Error())

@@ -62,11 +62,11 @@ func TestEverything(t *testing.T) {
 	inTier(t, true)
 	real := stages
 	t.Cleanup(func() { stages = real })
-	stages = map[string]func(*tally) error{}
+	stages = map[string]func(*outcome) error{}
 	var mu sync.Mutex
 	var ran []string
 	for name := range real {
-		stages[name] = func(t *tally) error {
+		stages[name] = func(t *outcome) error {
 			mu.Lock()
 			defer mu.Unlock()
 			ran = append(ran, name)

@@ -48,7 +48,7 @@ type knownFailure struct{ says, reason string }
 var knownFailures = map[string]map[uint64]knownFailure{}
 
 // simulate runs the samples of this run's tier, a seed as a test, and the sweep.
-func simulate(t *tally) error {
+func simulate(t *outcome) error {
 	var errs []error
 	for _, s := range allSeries {
 		errs = append(errs, t.simulateSample("short "+s.stage, s.flags, s.short))
@@ -62,7 +62,7 @@ func simulate(t *tally) error {
 	return errors.Join(append(errs, sweep(t))...)
 }
 
-func (t *tally) simulateSample(stage, flags string, s sample) error {
+func (t *outcome) simulateSample(stage, flags string, s sample) error {
 	c := command("nice", strings.Fields(fmt.Sprintf("-n 19 go run ./scripts/sim -k -from 1 -seeds %d %s", s.seeds, flags))...)
 	endsWithKnown := false
 	err := t.count(stage, c, func(stage string, r io.Reader) { endsWithKnown = t.readLives(stage, s.digest, r) })
@@ -87,14 +87,14 @@ func sweepCases() string {
 	return "300"
 }
 
-func sweep(t *tally) error {
+func sweep(t *outcome) error {
 	return t.goTest("sweep", lowPriority("go", "test", "-json", "-vet=off", "-count=1", "-timeout", hungLowPriority,
 		"-run", pattern(sweepTest, ""), "./"+sweepPackage, "-sweep.cases", sweepCases()))
 }
 
 // readLives counts what the simulator says: "seed N FAILED: ...", "never hit: ...", and in
 // the end "N seeds, N failed, ..., digest X". It reports whether the series came to its end and had known failures.
-func (t *tally) readLives(stage, want string, r io.Reader) (endsWithKnown bool) {
+func (t *outcome) readLives(stage, want string, r io.Reader) (endsWithKnown bool) {
 	fail := func(format string, args ...any) {
 		t.failed++
 		t.failures = append(t.failures, stage+fmt.Sprintf(format, args...))

@@ -9,7 +9,7 @@ import (
 const livesDigest = "fc82107ded6457e0"
 
 func TestReadLives(t *testing.T) {
-	var got tally
+	var got outcome
 	got.readLives("sim", livesDigest, strings.NewReader(`seed 17 FAILED: node 0: bits are left
 again: go run ./scripts/sim -full -seed 17
 never hit: uuid rule 41
@@ -23,7 +23,7 @@ never hit: uuid rule 41
 
 // Other lives than those of the last commit are a finding, too.
 func TestOtherLives(t *testing.T) {
-	var got tally
+	var got outcome
 	got.readLives("sim", livesDigest, strings.NewReader("300 seeds, 0 failed, 41s; 623411 requests, 52h0m0s simulated, digest 0123\n"))
 	if got.passed != 300 || got.failed != 1 || !strings.Contains(got.failures[0], "digest 0123") {
 		t.Errorf("%d passed, %d failed, %q", got.passed, got.failed, got.failures)
@@ -45,7 +45,7 @@ func TestKnownFailures(t *testing.T) {
 		{"it passes", end, "listed seed 3 passes", false},
 		{"the series breaks off", hangs, "", false},
 	} {
-		var got tally
+		var got outcome
 		ends := got.readLives("listed", "01", strings.NewReader(c.output))
 		failures := strings.Join(got.failures, "\n")
 		if ends != c.endsWithKnown || got.failed != min(len(c.failure), 1) || !strings.HasPrefix(failures, c.failure) {

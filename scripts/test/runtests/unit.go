@@ -76,8 +76,8 @@ func batches(stage string, all []testPackage) (list []*batch) {
 }
 
 // testStage returns a stage that runs the tests of its packages, with up to so many commands at once.
-func testStage(stage string, commands int) func(*tally) error {
-	return func(t *tally) error {
+func testStage(stage string, commands int) func(*outcome) error {
+	return func(t *outcome) error {
 		all, err := testPackages()
 		if err != nil {
 			return err
@@ -103,8 +103,8 @@ func testStage(stage string, commands int) func(*tally) error {
 	}
 }
 
-func (b *batch) run(stage string) (*tally, error) {
-	t := &tally{rerun: func(pkg, test string) *exec.Cmd {
+func (b *batch) run(stage string) (*outcome, error) {
+	t := &outcome{rerun: func(pkg, test string) *exec.Cmd {
 		return goTestOf(stage, b.module, "-run="+pattern(test, ""), pkg)
 	}}
 	err := t.goTest(stage, goTestOf(stage, b.module, slices.Concat(b.flags, b.packages)...))

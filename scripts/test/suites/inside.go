@@ -95,7 +95,7 @@ type blktestsRun struct {
 
 func (b *blktestsRun) run(test string) (outcome, string) {
 	b.adm(b.alice, "primary", resources[0]) // Some tests only read, and some change attributes of the device.
-	out, err := b.alice.Exec(testPatience, "", "env", "-C", b.tree, "TEST_DEVS="+device(0), "TIMEOUT=12", "./check", "--output", results, test)
+	out, err := b.alice.Exec(testTimeout, "", "env", "-C", b.tree, "TEST_DEVS="+device(0), "TIMEOUT=12", "./check", "--output", results, test)
 	if err != nil {
 		return failed, out.Stdout + out.Stderr + err.Error() + "\n"
 	}

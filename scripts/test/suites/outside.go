@@ -23,8 +23,8 @@ import (
 
 const diskSize = 1 << 30
 
-// testPatience is how long a guest may take for a test, beside the time of -soak.
-const testPatience = 20 * time.Minute
+// testTimeout is how long a guest may take for a test, beside the time of -soak.
+const testTimeout = 20 * time.Minute
 
 // run is one call of the program.
 type run struct {
@@ -116,7 +116,7 @@ func (r *run) runGuest(ctx context.Context, fs string, tests []string) (done int
 	c := vm.Config{
 		Args: []string{vm.Inside(filepath.Join(r.out, "bin/suites")), "-suite", r.suite, "-tree", vm.Inside(filepath.Join(r.out, "tree")),
 			"-fs", fs, "-soak", r.soak.String(), "-tests", strings.Join(tests, " ")},
-		CPUs: 1, FewSwitches: true, Result: dir, Stderr: os.Stderr, Timeout: time.Duration(len(tests)) * (testPatience + r.soak),
+		CPUs: 1, FewSwitches: true, Result: dir, Stderr: os.Stderr, Timeout: time.Duration(len(tests)) * (testTimeout + r.soak),
 	}
 	if r.suite == blktests { // block/008 takes a CPU offline.
 		c.CPUs = 2

@@ -23,7 +23,7 @@ case "$1" in "run xfstest "*) echo >` + gate + `/reached; read -r line <` + gate
 type xfstestsRun struct {
 	*cluster
 	check    *lab.Proc
-	patience time.Duration // How long a test may take.
+	timeout  time.Duration // How long a test may take.
 	judged   int           // How much of the output has been judged.
 	isFrozen bool          // The file system that all tests share is mounted, and frozen.
 }
@@ -36,21 +36,21 @@ for user in 60001:fsgqa 60002:fsgqa2 60003:123456-fsgqa; do
 	echo "${user#*:}:x:${user%:*}:" >>/etc/group
 done`)
 	must(os.WriteFile(gate+"/logger", []byte(logger), 0o755))
-	c.alice.RunFor(testPatience, "mkfs."+o.fileSystems, "-q", device(0))
+	c.alice.RunFor(testTimeout, "mkfs."+o.fileSystems, "-q", device(0))
 	args := []string{"env", "-C", o.tree, "PATH=" + gate + ":" + os.Getenv("PATH"), "FSTYP=" + o.fileSystems, "RESULT_BASE=/tmp/results",
 		"TEST_DEV=" + device(0), "TEST_DIR=/mnt/test", "SCRATCH_DEV=" + device(1), "SCRATCH_MNT=/mnt/scratch"}
 	if o.soak > 0 {
 		args = append(args, fmt.Sprintf("SOAK_DURATION=%d", int(o.soak.Seconds())))
 	}
 	args = append(append(args, "./check", "--exact-order"), strings.Fields(o.tests)...)
-	x := &xfstestsRun{cluster: c, check: c.alice.Start("check", args...), patience: testPatience + o.soak}
+	x := &xfstestsRun{cluster: c, check: c.alice.Start("check", args...), timeout: testTimeout + o.soak}
 	x.awaitGate()
 	return x
 }
 
 // awaitGate waits until "check" is about to run a test, or has ended.
 func (x *xfstestsRun) awaitGate() {
-	lab.Eventually(guest{}, x.patience, "xfstests", func() error {
+	lab.Eventually(guest{}, x.timeout, "xfstests", func() error {
 		if os.Remove(gate+"/reached") != nil && x.check.Running() {
 			return errors.New("it still runs")
 		}
@@ -65,7 +65,7 @@ func (x *xfstestsRun) run(test string) (outcome, string) {
 		x.awaitGate()
 	}
 	if x.isFrozen = x.isMounted(); x.isFrozen {
-		x.alice.RunFor(testPatience, "fsfreeze", "--freeze", "/mnt/test")
+		x.alice.RunFor(testTimeout, "fsfreeze", "--freeze", "/mnt/test")
 	}
 	log := x.check.Log()
 	result := outcomeOfXfstests(test, log)

@@ -26,7 +26,7 @@ func (a *Agent) mountOf(id string) *mountinfo.Info {
 
 // checkMountedFileSystem says whether a pod can use a mounted file system. After an I/O error a file system stays
 // broken until it is mounted again, although the volume below it is healthy.
-func judgeFileSystem(m *mountinfo.Info) (health.Level, string) {
+func checkMountedFileSystem(m *mountinfo.Info) (health.Level, string) {
 	const (
 		restart  = " Scale its workload to zero and up again, so that it is checked and mounted anew."
 		leastUse = 1 << 20 // A full file system still shows some free blocks.

@@ -60,7 +60,7 @@ func ask(ctx context.Context, into any, args ...string) error {
 
 // Findings returns the health of all volumes of the node.
 func (a *Agent) Findings(ctx context.Context) (*volume.Findings, error) {
-	f, err := a.judge(ctx)
+	f, err := a.checkHealth(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -76,13 +76,13 @@ func (a *Agent) Findings(ctx context.Context) (*volume.Findings, error) {
 }
 
 // checkHealth runs "urbdadm health" for some volumes, or without ids for all, and adds the agent's own findings.
-func (a *Agent) judge(ctx context.Context, ids ...string) (*volume.Findings, error) {
+func (a *Agent) checkHealth(ctx context.Context, ids ...string) (*volume.Findings, error) {
 	var node health.NodeReport
 	if err := ask(ctx, &node, append([]string{"health"}, ids...)...); err != nil {
 		return nil, err
 	}
 	f := &volume.Findings{Problems: node.Problems, Volumes: map[string][]volume.Finding{}}
-	waiting, cancel := context.WithTimeout(ctx, stepPatience/2)
+	waiting, cancel := context.WithTimeout(ctx, stepTimeout/2)
 	defer cancel()
 	for _, r := range node.Resources {
 		if !volume.IsID(r.Name) {
@@ -90,7 +90,7 @@ func (a *Agent) judge(ctx context.Context, ids ...string) (*volume.Findings, err
 		}
 		found := a.ownFindings(r.Name)
 		for _, one := range r.Findings {
-			found = append(found, volume.Finding{Kind: one.Kind, Level: one.Level, Reason: one.Reason, Lately: one.Lately})
+			found = append(found, volume.Finding{Kind: one.Kind, Level: one.Level, Reason: one.Reason, Lately: one.IsRecent})
 		}
 		if r.Role == genl.RolePrimary.String() && r.Level != health.Critical {
 			found = append(found, a.probe(waiting, r.Name)...)
@@ -126,7 +126,7 @@ func (a *Agent) probe(ctx context.Context, id string) []volume.Finding {
 		defer unlock()
 		var found []volume.Finding
 		if m := a.mountOf(id); m != nil {
-			if level, reason := judgeFileSystem(m); level != health.OK {
+			if level, reason := checkMountedFileSystem(m); level != health.OK {
 				found = append(found, volume.Finding{Kind: volume.BadFileSystem, Level: level, Reason: reason})
 			} else if err, has := a.ungrown.Load(id); has {
 				found = append(found, volume.Finding{Kind: volume.BadFileSystem, Level: health.Warning,

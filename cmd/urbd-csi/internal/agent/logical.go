@@ -27,8 +27,8 @@ import (
 const (
 	// zeroingTimeout is how long a request waits for the zeroing. The request holds the volume's lock, which a pod may
 	// need.
-	zeroingPatience = 10 * time.Second
-	zeroingChunk    = 64 << 20
+	zeroingTimeout = 10 * time.Second
+	zeroingChunk   = 64 << 20
 )
 
 func logicalName(id string) string { return "urbd-" + id }
@@ -98,7 +98,7 @@ func (a *Agent) provideLogical(ctx context.Context, v *volume.Volume, size int64
 		return err
 	}
 	if has > 0 {
-		return handOver(ctx, scratch, disk)
+		return moveExtents(ctx, scratch, disk)
 	}
 	if linkedGroup(v.ID) == "" {
 		if err := errors.Join(os.Symlink("/dev/"+disk, volume.DiskOf(v.ID)), atomicfile.SyncDir(volume.Pool)); err != nil {
@@ -110,7 +110,7 @@ func (a *Agent) provideLogical(ctx context.Context, v *volume.Volume, size int64
 }
 
 // moveExtents removes one logical volume, and appends exactly its extents to another.
-func handOver(ctx context.Context, from, to string) error {
+func moveExtents(ctx context.Context, from, to string) error {
 	segments, err := listLVM(ctx, "lvs", "seg_size_pe,seg_pe_ranges", from)
 	if err != nil {
 		return err
@@ -161,7 +161,7 @@ func (a *Agent) makeZeroes(ctx context.Context, id, scratch string, has, size in
 	case <-z.done:
 		a.zeroings.Delete(id)
 		return z.err
-	case <-time.After(zeroingPatience):
+	case <-time.After(zeroingTimeout):
 		return fmt.Errorf("%s is still being filled with zeroes. Wait for that", scratch)
 	}
 }

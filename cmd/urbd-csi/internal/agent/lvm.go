@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/proc/program"
 )
 
-const lvmPatience = time.Minute
+const lvmTimeout = time.Minute
 
 // lvm runs the node's own LVM, with its configuration, locks and udev, and returns the output.
 func lvm(ctx context.Context, verb string, args ...string) (string, error) {
@@ -25,7 +25,7 @@ func lvm(ctx context.Context, verb string, args ...string) (string, error) {
 }
 
 func runLVM(ctx context.Context, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lvmPatience) // A change is not ended in its middle.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lvmTimeout) // A change is not ended in its middle.
 	defer cancel()
 	var said bytes.Buffer
 	c := exec.CommandContext(ctx, "nsenter", slices.Concat([]string{"--target=1", "--mount", "--ipc", "--", "lvm"}, args)...)

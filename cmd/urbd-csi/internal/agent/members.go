@@ -35,7 +35,7 @@ func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error 
 	}
 	defer unlock()
 	c := held(v.ID)
-	if err := checkTurn(v, c); err != nil {
+	if err := checkNotStale(v, c); err != nil {
 		return err
 	}
 	err = do(ctx, v, c)
@@ -44,7 +44,7 @@ func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error 
 }
 
 // checkNotStale refuses a request that is older than the node's own record. c may be nil.
-func checkTurn(v *volume.Volume, c *volume.Copy) error {
+func checkNotStale(v *volume.Volume, c *volume.Copy) error {
 	if c != nil && c.Record != nil && v.Phase != volume.Deleting && (c.Record.IsNewer(v) || c.Record.Number != v.Number) {
 		return fmt.Errorf("this node has a later record of %s, or one with another number, and changes nothing", v.ID)
 	}
@@ -114,22 +114,22 @@ func (a *Agent) rejoin(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 
 // firstCopyTimeout bounds each wait for the peers of a new volume. A background task has no CSI call whose deadline
 // would do that.
-const firstPatience = 5 * time.Minute
+const firstCopyTimeout = 5 * time.Minute
 
-func retryFor(ctx context.Context, patience time.Duration, step func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func retryFor(ctx context.Context, timeout time.Duration, step func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return retry(ctx, step)
 }
 
 // writeFirst has write give a new volume its content. It leaves all disks equal, and no Primary.
 func (a *Agent) writeFirst(ctx context.Context, v *volume.Volume, write func() error) error {
-	err := retryFor(ctx, firstPatience, func() error { return promote(ctx, v.ID) })
+	err := retryFor(ctx, firstCopyTimeout, func() error { return promote(ctx, v.ID) })
 	if err == nil {
 		err = write()
 	}
 	if err == nil {
-		err = retryFor(ctx, firstPatience, func() error { return checkCopies(v) })
+		err = retryFor(ctx, firstCopyTimeout, func() error { return checkCopies(v) })
 	}
 	return errors.Join(err, a.release(context.WithoutCancel(ctx), v.ID))
 }

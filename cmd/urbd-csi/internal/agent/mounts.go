@@ -44,7 +44,7 @@ func promote(ctx context.Context, id string) error {
 
 // release demotes this node. Somebody may have the device open for a moment, as udev does.
 func (a *Agent) release(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, stepPatience)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	return retry(ctx, func() error {
 		r, err := running(id)
@@ -135,9 +135,9 @@ func checkFileSystem(ctx context.Context, v *volume.Volume, device string) error
 	if v.FS != "ext4" || isMounted(device) {
 		return nil
 	}
-	const hasMended = 1 | 2 // These bits of the exit code are no failure.
+	const hasRepaired = 1 | 2 // These bits of the exit code are no failure.
 	err := program.Run(ctx, "e2fsck", "-p", device)
-	if exit, hasRun := errors.AsType[*exec.ExitError](err); err == nil || hasRun && exit.ExitCode()&^hasMended == 0 {
+	if exit, hasRun := errors.AsType[*exec.ExitError](err); err == nil || hasRun && exit.ExitCode()&^hasRepaired == 0 {
 		return nil
 	}
 	return fmt.Errorf("the file system of %s (/dev/drbd%d) is not mounted, because %w. See 'Repair a file system' in urbd's manual", v.ID, v.Minor(), err)

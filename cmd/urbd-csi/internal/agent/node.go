@@ -25,7 +25,7 @@ import (
 
 // stageTimeout is how long a call waits for the promotion. It retries by itself, because the kubelet's retries back
 // off.
-const stagePatience = 30 * time.Second
+const stageTimeout = 30 * time.Second
 
 // NodeService is CSI's node service of an agent.
 type NodeService struct {
@@ -100,7 +100,7 @@ func (a *Agent) whenStaged(ctx context.Context, id, path string, use *csi.Volume
 	if err := a.checkShared(path); err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, stagePatience)
+	waiting, cancel := context.WithTimeout(ctx, stageTimeout)
 	defer cancel()
 	var result error
 	err = retry(waiting, func() error {
@@ -349,7 +349,7 @@ func (a NodeService) NodeGetVolumeHealth(ctx context.Context, q *csi.NodeGetVolu
 	if err != nil {
 		return nil, err
 	}
-	f, err := a.judge(ctx, q.VolumeId)
+	f, err := a.checkHealth(ctx, q.VolumeId)
 	if err != nil {
 		return nil, request.Later(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -33,7 +33,7 @@ func (a *Agent) checkPool() error {
 	a.marking.Lock()
 	defer a.marking.Unlock()
 	var noted, found poolMark
-	notePath := kept.PoolNote.Path(folders.VarLib)
+	notePath := statefile.PoolNote.Path(folders.VarLib)
 	noteErr := poolMarks.Read(notePath, &noted)
 	if noteErr != nil && !errors.Is(noteErr, fs.ErrNotExist) {
 		return noteErr

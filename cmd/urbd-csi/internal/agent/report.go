@@ -19,18 +19,18 @@ import (
 
 const (
 	// reportTimeout is below the time for which the controller waits for a report.
-	reportPatience = 2 * time.Second
-	stepPatience   = 10 * time.Second
+	reportTimeout = 2 * time.Second
+	stepTimeout   = 10 * time.Second
 )
 
 // resources asks the daemon for one resource, or with "" for all.
-func resources(name string, patience time.Duration) ([]control.Resource, error) {
+func resources(name string, timeout time.Duration) ([]control.Resource, error) {
 	daemon, err := netlink.Dial()
 	if err != nil {
 		return nil, err
 	}
 	defer daemon.Close()
-	defer time.AfterFunc(patience, daemon.Interrupt).Stop()
+	defer time.AfterFunc(timeout, daemon.Interrupt).Stop()
 	tree, err := client.Load(daemon, name)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func resources(name string, patience time.Duration) ([]control.Resource, error) 
 
 // running returns the resource of a volume, or nil if that is not up.
 func running(id string) (*control.Resource, error) {
-	all, err := resources(id, stepPatience)
+	all, err := resources(id, stepTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("the daemon of this node does not answer: %w", err)
 	}
@@ -93,7 +93,7 @@ func (a *Agent) Report(only string) (*volume.Report, error) {
 		return nil, err
 	}
 	r := &volume.Report{Daemon: volume.Running, Addresses: ownAddresses(), Sector: poolSector(), Copies: map[string]*volume.Copy{}}
-	all, err := resources(only, reportPatience)
+	all, err := resources(only, reportTimeout)
 	if errors.Is(err, netlink.ErrInterrupted) || errors.Is(err, syscall.EAGAIN) {
 		r.Daemon = volume.Stuck
 	} else if err != nil {

@@ -24,16 +24,16 @@ import (
 
 const (
 	// leaveTimeout is how long pods may take to end. The daemon waits ten seconds longer.
-	leavePatience = 45 * time.Second
+	leaveTimeout = 45 * time.Second
 	// quorumTimeout is how long I/O may wait for quorum meanwhile. The network may have gone down first.
-	quorumPatience = 5 * time.Second
-	leavePeriod    = 100 * time.Millisecond
+	quorumTimeout = 5 * time.Second
+	leavePeriod   = 100 * time.Millisecond
 )
 
 // Leave releases all volumes, but only once the kubelet has ended too. A running kubelet could start a container on a
 // folder that is no longer mounted, and it starts another agent anyway.
 func (a *Agent) Leave() {
-	ctx, cancel := context.WithTimeout(context.Background(), leavePatience)
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	for !a.hasKubeletEnded() {
 		if pause.For(ctx, leavePeriod) != nil {
@@ -87,16 +87,16 @@ func (a *Agent) giveUp(ctx context.Context, id string) error {
 		}
 		ended <- err
 	}()
-	for hopeful := time.Now(); time.Since(hopeful) < quorumPatience; {
+	for hadQuorum := time.Now(); time.Since(hadQuorum) < quorumTimeout; {
 		select {
 		case err := <-ended:
 			if err == nil {
 				return nil
 			}
-			hopeful = time.Time{}
+			hadQuorum = time.Time{}
 		case <-time.After(leavePeriod):
 			if ctx.Err() == nil && hasQuorum(id) {
-				hopeful = time.Now()
+				hadQuorum = time.Now()
 			}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 
 const (
 	// taskPollTimeout is how long a request waits for the cut or the end of a task that has a key.
-	newsPatience = 2 * time.Second
+	taskPollTimeout = 2 * time.Second
 	// outcomeLasts is how long the agent knows a task that has ended. A controller may have to take over meanwhile.
 	outcomeLasts = 10 * time.Minute
 )
@@ -72,7 +72,7 @@ func (a *Agent) Task(ctx context.Context, t *task.Task) (task.Outcome, error) {
 	select {
 	case <-j.news:
 	case <-j.ended:
-	case <-time.After(newsPatience):
+	case <-time.After(taskPollTimeout):
 	}
 	o := j.last()
 	if o.Failure != "" { // The next request may try again.
@@ -104,20 +104,20 @@ func (a *Agent) begin(ctx context.Context, t *task.Task) (*job, error) {
 	switch c := held(t.Volume); {
 	case t.Kind == task.Store && c.IsReady():
 	case t.Kind == task.Fill && c != nil && t.Target.Phase == volume.Creating && !a.isFilling(t.Volume):
-		if do, err = a.fill, checkTurn(t.Target, c); err != nil {
+		if do, err = a.fill, checkNotStale(t.Target, c); err != nil {
 			return nil, err
 		}
 	default:
 		return nil, fmt.Errorf("%s is in no state for the task %q on this node", t.Volume, t.Kind)
 	}
-	life, stop := context.WithCancel(context.Background())
+	jobCtx, stop := context.WithCancel(context.Background())
 	j := &job{kind: t.Kind, volume: t.Volume, stop: stop, news: make(chan struct{}, 1), ended: make(chan struct{}), outcome: task.Outcome{IsKnown: true}}
 	a.jobs.Store(t.Key, j)
 	key := t.Key // The task has the password, and is not kept beyond its end.
 	go func() {
 		defer close(j.ended)
 		defer stop()
-		o := do(life, t, j.note)
+		o := do(jobCtx, t, j.note)
 		j.note(o)
 		a.log.Info().Str("volume", j.volume).Str("name", t.Name).Str("failure", o.Failure).Msg(string(j.kind))
 		time.AfterFunc(outcomeLasts, func() { a.jobs.CompareAndDelete(key, j) })
@@ -163,7 +163,7 @@ func (a *Agent) runTask(ctx context.Context, t *task.Task, note func(task.Outcom
 	child := exec.CommandContext(ctx, "/proc/self/exe", task.Command)
 	in, inErr := child.StdinPipe()
 	out, outErr := child.StdoutPipe()
-	child.Args[0], child.Stderr, child.WaitDelay = os.Args[0], &said, stepPatience
+	child.Args[0], child.Stderr, child.WaitDelay = os.Args[0], &said, stepTimeout
 	if err := cmp.Or(inErr, outErr); err != nil {
 		return endedBy(err)
 	}
@@ -213,7 +213,7 @@ func (a *Agent) endJobs(ctx context.Context, id string) error {
 		select {
 		case <-j.ended:
 			a.jobs.Delete(key)
-		case <-time.After(3 * stepPatience):
+		case <-time.After(3 * stepTimeout):
 			err := fmt.Errorf("the task %q of %s has not ended yet", j.kind, id)
 			if j.kind == task.Fill { // Its writes may wait for quorum.
 				err = errors.Join(err, adm(ctx, "secondary", "--force", id))

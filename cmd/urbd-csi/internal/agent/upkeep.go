@@ -27,7 +27,7 @@ const (
 func (a *Agent) Upkeep(ctx context.Context) {
 	// An earlier agent may have ended in the middle of an adjust, so each resource gets one that succeeds.
 	adjusted, failed := map[string]string{}, map[string]time.Time{} // Other addresses are worth another try.
-	comebacks := map[string]*comeback{}
+	reattaches := map[string]*reattach{}
 	go a.watchGroups(ctx)
 	for filled := time.Now(); ctx.Err() == nil; _ = pause.For(ctx, upkeepPeriod) {
 		if a.checkPool() != nil {
@@ -41,7 +41,7 @@ func (a *Agent) Upkeep(ctx context.Context) {
 			filled = time.Now()
 			a.fillAllHoles(ids)
 		}
-		all, err := resources("", stepPatience)
+		all, err := resources("", stepTimeout)
 		if err != nil {
 			continue // The report tells of it.
 		}
@@ -50,7 +50,7 @@ func (a *Agent) Upkeep(ctx context.Context) {
 			if c == nil {
 				continue
 			}
-			a.mindDisk(ctx, id, describe(c, control.FindResource(all, id)), comebacks)
+			a.reattachDisk(ctx, id, describe(c, control.FindResource(all, id)), reattaches)
 			addresses := fmt.Sprint(addressesOf(c.Record))
 			if adjusted[id] == addresses && control.FindResource(all, id) != nil || time.Since(failed[id+addresses]) < retryPeriod {
 				continue
@@ -65,7 +65,7 @@ func (a *Agent) Upkeep(ctx context.Context) {
 			}
 		}
 		maps.DeleteFunc(adjusted, func(id, _ string) bool { return !slices.Contains(ids, id) })
-		maps.DeleteFunc(comebacks, func(id string, _ *comeback) bool { return !slices.Contains(ids, id) })
+		maps.DeleteFunc(reattaches, func(id string, _ *reattach) bool { return !slices.Contains(ids, id) })
 		maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) > retryPeriod })
 	}
 }
@@ -95,16 +95,16 @@ func (a *Agent) bringUp(ctx context.Context, id string) (isDone bool, err error)
 }
 
 // A reattach tracks the attempts to attach a failed disk again.
-type comeback struct {
+type reattach struct {
 	due      time.Time // The time of the next attempt. It is zero while the disk works.
 	attached time.Time
 }
 
 // reattachDisk attaches a failed disk again. A disk that fails soon after that is left to the controller, which
 // replaces it, unless no other disk is good.
-func (a *Agent) mindDisk(ctx context.Context, id string, c *volume.Copy, all map[string]*comeback) {
+func (a *Agent) reattachDisk(ctx context.Context, id string, c *volume.Copy, all map[string]*reattach) {
 	if all[id] == nil {
-		all[id] = &comeback{}
+		all[id] = &reattach{}
 	}
 	back := all[id]
 	hasGoodPeer := slices.ContainsFunc(slices.Collect(maps.Values(c.Peers)), func(p volume.Peer) bool { return p.IsGood })
@@ -123,7 +123,7 @@ func (a *Agent) mindDisk(ctx context.Context, id string, c *volume.Copy, all map
 		return
 	}
 	defer unlock()
-	ctx, cancel := context.WithTimeout(ctx, stepPatience)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	err := cmp.Or(activate(ctx, id), adm(ctx, "attach", id))
 	if back.due = time.Now().Add(retryPeriod); err == nil {

@@ -89,7 +89,7 @@ func (c *Controller) archivesOf(all []*volume.Volume) map[string]*volume.Archive
 }
 
 // startArchiveJobs begins the jobs that are due, those of the oldest backups first.
-func (c *Controller) mindArchives(term context.Context, w decide.World, all []*volume.Volume, u *usage) {
+func (c *Controller) startArchiveJobs(term context.Context, w decide.World, all []*volume.Volume, u *usage) {
 	volumes := map[string]*volume.Volume{}
 	for _, v := range all {
 		volumes[v.ID] = v
@@ -97,11 +97,11 @@ func (c *Controller) mindArchives(term context.Context, w decide.World, all []*v
 	for _, a := range slices.SortedFunc(maps.Values(u.archives()), func(a, b *volume.Archive) int { return a.Newest.Compare(b.Newest) }) {
 		v := volumes[a.Volume]
 		switch due := u.chores(a, v); {
-		case c.isResting(a.Volume):
+		case c.isBackingOff(a.Volume):
 		case slices.ContainsFunc(a.Snapshots, volume.Snapshot.IsPending):
 			c.work(term, a.Volume, c.takeSnapshots)
 		case due.AreDue():
-			node := w.Clerk(a.Sender)
+			node := w.AnyServingNode(a.Sender)
 			if due.Backup {
 				node = decide.Sender(a, v, w)
 			}
@@ -113,11 +113,11 @@ func (c *Controller) mindArchives(term context.Context, w decide.World, all []*v
 }
 
 // isBackingOff reports whether the last job on an archive has failed a short while ago.
-func (c *Controller) isResting(id string) bool {
+func (c *Controller) isBackingOff(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.setbacks, func(_ string, at time.Time) bool { return time.Since(at) > min(retryPeriod, c.RebuildAfter) })
-	return !c.setbacks[id].IsZero()
+	maps.DeleteFunc(c.jobFailures, func(_ string, at time.Time) bool { return time.Since(at) > min(retryPeriod, c.RebuildAfter) })
+	return !c.jobFailures[id].IsZero()
 }
 
 // work begins a job on an archive, unless one is running or a key is taken. It notes how the job has ended.
@@ -139,7 +139,7 @@ func (c *Controller) work(term context.Context, id string, job func(context.Cont
 		}
 		c.log.Warn().Str("volume", id).Err(err).Str("trouble", trouble).Msg("the work on the repository has not ended")
 		c.mu.Lock()
-		c.setbacks[id] = time.Now()
+		c.jobFailures[id] = time.Now()
 		c.mu.Unlock()
 		release()
 	}()
@@ -211,7 +211,7 @@ func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 		return err
 	}
 	if !o.IsKnown { // The task may have ended well before it was lost.
-		found, err := c.look(ctx, h, s.Node)
+		found, err := c.findBackup(ctx, h, s.Node)
 		if err != nil && !s.Cut.IsZero() {
 			return err
 		} else if found != nil {
@@ -224,7 +224,7 @@ func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 	if !s.Cut.IsZero() && !o.Cut.Equal(s.Cut) {
 		return fail(errors.New("the repository has another instant under its name"), false)
 	}
-	if err := cmp.Or(noteCut(o), c.changeRegister(ctx, task.Enter, h.Volume, s.Node)); err != nil {
+	if err := cmp.Or(noteCut(o), c.changeRegister(ctx, task.Register, h.Volume, s.Node)); err != nil {
 		return err
 	}
 	return c.editSnapshot(ctx, h, func(a *volume.Archive, s *volume.Snapshot) {
@@ -271,7 +271,7 @@ func (c *Controller) checkPassword(ctx context.Context, a *volume.Archive, sende
 	if !a.Newest.IsZero() || slices.ContainsFunc(a.Snapshots, func(s volume.Snapshot) bool { return s.IsReady }) {
 		return nil
 	}
-	return c.changeRegister(ctx, task.Enter, a.Volume, sender)
+	return c.changeRegister(ctx, task.Register, a.Volume, sender)
 }
 
 func unreadable(id string) error {
@@ -310,7 +310,7 @@ func (c *Controller) doChores(ctx context.Context, id string) error {
 
 func (c *Controller) backUp(ctx context.Context, a *volume.Archive, v *volume.Volume) error {
 	// The next leader comes to the same key, and so follows the same task.
-	t := task.Task{Kind: task.Store, Key: fmt.Sprint(v.ID, " after ", a.Newest.UnixNano(), " in ", a.Repository), Volume: v.ID, Keep: &v.Backup.Keep}
+	t := task.Task{Kind: task.Store, Key: fmt.Sprint(v.ID, " after ", a.Newest.UnixNano(), " in ", a.Repository), Volume: v.ID, Retention: &v.Backup.Retention}
 	sender, err := c.prepareStore(ctx, a, v, c.world(), &t)
 	if err == nil {
 		err = c.editArchive(ctx, v.ID, func(a *volume.Archive) error { a.Sender = sender; return nil })
@@ -323,7 +323,7 @@ func (c *Controller) backUp(ctx context.Context, a *volume.Archive, v *volume.Vo
 	}
 	o, err := c.follow(ctx, sender, t, func(task.Outcome) error { return nil })
 	if err = cmp.Or(err, failureOf(sender, o)); err == nil {
-		err = c.changeRegister(ctx, task.Enter, v.ID, sender)
+		err = c.changeRegister(ctx, task.Register, v.ID, sender)
 	}
 	return errors.Join(err, c.editArchive(ctx, v.ID, func(a *volume.Archive) error {
 		if err == nil {
@@ -342,11 +342,11 @@ func (c *Controller) releaseSnapshots(ctx context.Context, a *volume.Archive, na
 	if len(names) == 0 {
 		return nil
 	}
-	t := task.Task{Kind: task.Tidy, Volume: a.Volume, Release: names}
+	t := task.Task{Kind: task.Prune, Volume: a.Volume, Release: names}
 	if a.IsDisposable {
-		t.Keep = &model.Keep{Last: 1}
+		t.Retention = &model.Retention{Last: 1}
 	}
-	if _, err := c.consult(ctx, t, a.Sender); err != nil {
+	if _, err := c.runOnAnyNode(ctx, t, a.Sender); err != nil {
 		return err
 	}
 	return c.editArchive(ctx, a.Volume, func(a *volume.Archive) error { a.Drop(names...); return nil })
@@ -357,7 +357,7 @@ func (c *Controller) releaseSnapshots(ctx context.Context, a *volume.Archive, na
 func (c *Controller) closeArchive(ctx context.Context, a *volume.Archive, names []string) (err error) {
 	isEmpty, isDisposable := false, a.IsDisposable
 	if !isDisposable && a.Sender != "" && a.Newest.IsZero() { // The first backup has not ended, and may have stored nothing.
-		found, err := c.look(ctx, volume.Handle{Volume: a.Volume}, a.Sender)
+		found, err := c.findBackup(ctx, volume.Handle{Volume: a.Volume}, a.Sender)
 		if isDisposable = found == nil; err != nil {
 			return err
 		}
@@ -375,9 +375,9 @@ func (c *Controller) closeArchive(ctx context.Context, a *volume.Archive, names 
 
 // empty removes all backups of a volume, unless it has other snapshots than those in names.
 func (c *Controller) empty(ctx context.Context, id string, names []string, wanted ...string) (isEmpty bool, _ error) {
-	o, err := c.consult(ctx, task.Task{Kind: task.Empty, Volume: id, Release: names}, wanted...)
+	o, err := c.runOnAnyNode(ctx, task.Task{Kind: task.Empty, Volume: id, Release: names}, wanted...)
 	if err != nil || !o.IsEmpty {
 		return false, err
 	}
-	return true, c.changeRegister(ctx, task.Strike, id, wanted...)
+	return true, c.changeRegister(ctx, task.Unregister, id, wanted...)
 }

@@ -115,23 +115,23 @@ type Controller struct {
 	locks     volume.Locks
 	placing   sync.Mutex // It is held from the check of numbers and space until the Secret has reserved them.
 	creations chan struct{}
-	looks     chan struct{}
+	lookups   chan struct{}
 
 	mu               sync.Mutex
 	heard            map[string]answer           // By node.
-	judged           map[string]*volume.Findings // The last findings, by node.
+	findings         map[string]*volume.Findings // The last findings, by node.
 	witnessAddresses []netip.Addr
 	failures         map[string]time.Time // By volume, when its claim was last told of one.
 	busy             map[string]bool      // The keys of the jobs that run in the background.
-	setbacks         map[string]time.Time // By volume, when the work on its repository has last failed.
+	jobFailures      map[string]time.Time // By volume, when the work on its repository has last failed.
 	archiveChanged   chan struct{}
 }
 
 // New returns a controller that does nothing yet.
 func New(o Options, cluster Cluster, log zerolog.Logger) *Controller {
 	return &Controller{Options: o, cluster: cluster, agents: link.NewClient(o.TLSDir), log: log, creations: make(chan struct{}, plannersAtOnce),
-		heard: map[string]answer{}, judged: map[string]*volume.Findings{}, failures: map[string]time.Time{}, busy: map[string]bool{},
-		setbacks: map[string]time.Time{}, archiveChanged: make(chan struct{}), looks: make(chan struct{}, looksAtOnce)}
+		heard: map[string]answer{}, findings: map[string]*volume.Findings{}, failures: map[string]time.Time{}, busy: map[string]bool{},
+		jobFailures: map[string]time.Time{}, archiveChanged: make(chan struct{}), lookups: make(chan struct{}, lookupsAtOnce)}
 }
 
 // Lead lets this controller change volumes until term ends.

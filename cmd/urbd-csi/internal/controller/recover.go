@@ -23,42 +23,42 @@ import (
 // This file has the commands that need only the backup location, so that they work in a new cluster too.
 
 // A foundBackup is a backup or a snapshot in the backup location.
-type finding struct {
+type foundBackup struct {
 	volume.Handle
-	state *task.State
+	backup *task.Backup
 }
 
-func (f finding) claim() string {
-	return f.state.Description.Namespace + "/" + f.state.Description.Claim
+func (f foundBackup) claim() string {
+	return f.backup.Description.Namespace + "/" + f.backup.Description.Claim
 }
 
 // newestBackups returns the newest backup of each volume in the backup location, sorted by claim and then the newest
 // first. The error is about the volumes in unopened, because one damaged repository must not hide the others.
-func (c *Controller) newestStates(ctx context.Context) (_ []finding, unopened []string, _ error) {
-	o, err := c.consult(ctx, task.Task{Kind: task.Entries})
+func (c *Controller) newestBackups(ctx context.Context) (_ []foundBackup, unopened []string, _ error) {
+	o, err := c.runOnAnyNode(ctx, task.Task{Kind: task.Entries})
 	if err != nil {
 		return nil, nil, err
 	}
-	all, errs := make([]finding, len(o.Volumes)), make([]error, len(o.Volumes))
-	var looks sync.WaitGroup
+	all, errs := make([]foundBackup, len(o.Volumes)), make([]error, len(o.Volumes))
+	var lookups sync.WaitGroup
 	for i, id := range o.Volumes {
-		looks.Go(func() {
-			if s, err := c.look(ctx, volume.Handle{Volume: id}); err != nil {
+		lookups.Go(func() {
+			if s, err := c.findBackup(ctx, volume.Handle{Volume: id}); err != nil {
 				errs[i] = fmt.Errorf("the newest backup of %s cannot be opened: %w", id, err)
 			} else if s != nil {
-				all[i] = finding{volume.Handle{Volume: id, Name: s.Name}, s}
+				all[i] = foundBackup{volume.Handle{Volume: id, Name: s.Name}, s}
 			}
 		})
 	}
-	looks.Wait()
+	lookups.Wait()
 	for i, id := range o.Volumes {
 		if errs[i] != nil {
 			unopened = append(unopened, id)
 		}
 	}
-	all = slices.DeleteFunc(all, func(f finding) bool { return f.state == nil })
-	slices.SortFunc(all, func(a, b finding) int {
-		return cmp.Or(cmp.Compare(a.claim(), b.claim()), b.state.Time.Compare(a.state.Time))
+	all = slices.DeleteFunc(all, func(f foundBackup) bool { return f.backup == nil })
+	slices.SortFunc(all, func(a, b foundBackup) int {
+		return cmp.Or(cmp.Compare(a.claim(), b.claim()), b.backup.Time.Compare(a.backup.Time))
 	})
 	return all, unopened, errors.Join(errs...)
 }
@@ -66,14 +66,14 @@ func (c *Controller) newestStates(ctx context.Context) (_ []finding, unopened []
 // PrintBackups lists all backups and snapshots in the backup location.
 func (c *Controller) PrintBackups(ctx context.Context, out io.Writer) error {
 	c.survey("")
-	all, unopened, err := c.newestStates(ctx)
+	all, unopened, err := c.newestBackups(ctx)
 	for _, id := range unopened { // Their earlier backups may be intact.
-		all = append(all, finding{volume.Handle{Volume: id}, &task.State{Description: task.Description{Namespace: "?", Claim: "?"}}})
+		all = append(all, foundBackup{volume.Handle{Volume: id}, &task.Backup{Description: task.Description{Namespace: "?", Claim: "?"}}})
 	}
 	for _, f := range all {
-		o, failure := c.consult(ctx, task.Task{Kind: task.List, Volume: f.Volume})
+		o, failure := c.runOnAnyNode(ctx, task.Task{Kind: task.List, Volume: f.Volume})
 		err = errors.Join(err, failure)
-		for _, s := range slices.Backward(o.States) {
+		for _, s := range slices.Backward(o.Backups) {
 			fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", program.OneLine(f.claim()), prose.Size(uint64(s.Bytes)), volume.Handle{Volume: f.Volume, Name: s.Name}, cmp.Or(strings.Join(s.Snapshots, ","), "-"))
 		}
 	}
@@ -84,18 +84,18 @@ func (c *Controller) PrintBackups(ctx context.Context, out io.Writer) error {
 // backup. Without a handle, each claim gets its newest backup. Remarks go to notes.
 func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Writer) error {
 	c.survey("")
-	var all []finding
+	var all []foundBackup
 	var err error
 	h, isHandle := volume.ParseHandle(what)
 	if isHandle {
-		var s *task.State
-		if s, err = c.look(ctx, h); s != nil {
-			all = []finding{{volume.Handle{Volume: h.Volume, Name: s.Name}, s}}
+		var s *task.Backup
+		if s, err = c.findBackup(ctx, h); s != nil {
+			all = []foundBackup{{volume.Handle{Volume: h.Volume, Name: s.Name}, s}}
 		}
 	} else {
-		all, _, err = c.newestStates(ctx)
-		all = slices.DeleteFunc(all, func(f finding) bool {
-			return what != "all" && what != f.claim() && what != f.state.Description.Namespace
+		all, _, err = c.newestBackups(ctx)
+		all = slices.DeleteFunc(all, func(f foundBackup) bool {
+			return what != "all" && what != f.claim() && what != f.backup.Description.Namespace
 		})
 	}
 	if len(all) == 0 {
@@ -103,7 +103,7 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 	}
 	namespace := ""
 	for i, f := range all {
-		d := f.state.Description
+		d := f.backup.Description
 		switch {
 		case d.Claim == "":
 			fmt.Fprintf(notes, "%s is left out, because it had no claim.\n", f.Handle)
@@ -112,19 +112,19 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 			fmt.Fprintf(notes, "%s has also had an older volume. To take that one, run 'urbd-csi recover %s'.\n", program.OneLine(f.claim()), f.Handle)
 			continue
 		}
-		doubt := c.checkLasts(ctx, f)
-		if doubt == nil && !isHandle {
-			doubt = checkChoice(f, all[i+1:])
+		refusal := c.checkLasts(ctx, f)
+		if refusal == nil && !isHandle {
+			refusal = checkChoice(f, all[i+1:])
 		}
-		if doubt != nil {
-			err = errors.Join(err, fmt.Errorf("%s is left out: %w", program.OneLine(f.claim()), doubt))
+		if refusal != nil {
+			err = errors.Join(err, fmt.Errorf("%s is left out: %w", program.OneLine(f.claim()), refusal))
 			continue
 		}
 		if d.Namespace != namespace {
 			namespace = d.Namespace
 			err = errors.Join(err, c.printNamespace(ctx, out, namespace))
 		}
-		fmt.Fprintf(notes, "%s gets its backup of %s.\n", program.OneLine(f.claim()), prose.DateWithZone(f.state.Time.Unix()))
+		fmt.Fprintf(notes, "%s gets its backup of %s.\n", program.OneLine(f.claim()), prose.DateWithZone(f.backup.Time.Unix()))
 		err = errors.Join(err, printObjects(out, objectsOf(f)...))
 	}
 	return err
@@ -132,13 +132,13 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 
 // checkLasts refuses a backup that this cluster keeps only so that the next snapshot stores less. Whoever deleted the
 // claim in order to restore that backup would lose both.
-func (c *Controller) checkLasts(ctx context.Context, f finding) error {
+func (c *Controller) checkLasts(ctx context.Context, f foundBackup) error {
 	a, err := c.cluster.ReadArchive(ctx, f.Volume)
 	if err != nil {
 		return err
 	}
 	isWanted := func(name string) bool { s := a.Snapshot(name); return s == nil || !s.IsDeleted }
-	if a.IsDisposable && !slices.ContainsFunc(f.state.Snapshots, isWanted) {
+	if a.IsDisposable && !slices.ContainsFunc(f.backup.Snapshots, isWanted) {
 		return fmt.Errorf("the snapshot of %s has been deleted, so that backup goes with its claim. Take a snapshot that still exists", f.Handle)
 	}
 	return nil
@@ -146,12 +146,12 @@ func (c *Controller) checkLasts(ctx context.Context, f finding) error {
 
 // checkChoice refuses a backup that the user has not named, if it may be the wrong one. A workload makes its claim
 // anew, empty or from a template, when its own was deleted or when it is deployed too early in a new cluster.
-func checkChoice(f finding, older []finding) error {
-	isOrigin := func(o finding) bool { return o.claim() == f.claim() && o.Volume == f.state.Description.Origin }
+func checkChoice(f foundBackup, older []foundBackup) error {
+	isOrigin := func(o foundBackup) bool { return o.claim() == f.claim() && o.Volume == f.backup.Description.Origin }
 	switch {
 	case len(older) > 0 && older[0].claim() == f.claim() && !slices.ContainsFunc(older, isOrigin):
 		return fmt.Errorf("it has %s, and the later %s, which has not begun with those data. Run 'urbd-csi recover' with one of these", older[0].Handle, f.Handle)
-	case f.state.IsDamaged:
+	case f.backup.IsDamaged:
 		return fmt.Errorf("its newest backup %s is damaged. Run 'urbd-csi recover' with an earlier one, which 'urbd-csi backups' lists", f.Handle)
 	}
 	return nil
@@ -184,9 +184,9 @@ func printObjects(out io.Writer, all ...object) error {
 // objectsOf returns a VolumeSnapshot that stands for a backup, its content, and the claim. Deleting that VolumeSnapshot
 // also deletes its content, which could never be bound again. The handle has the backup's own name, so that deletion
 // ends no other snapshot.
-func objectsOf(f finding) []object {
+func objectsOf(f foundBackup) []object {
 	const group = "snapshot.storage.k8s.io"
-	d, sum := f.state.Description, sha256.Sum256([]byte(f.Handle.String()))
+	d, sum := f.backup.Description, sha256.Sum256([]byte(f.Handle.String()))
 	name, mode := fmt.Sprintf("urbd-%x", sum[:10]), "Filesystem"
 	if d.FS == "" {
 		mode = "Block"
@@ -224,12 +224,12 @@ func (c *Controller) Repair(ctx context.Context, id string, out io.Writer) error
 		return err
 	}
 	c.survey("")
-	o, err := c.consult(ctx, task.Task{Kind: task.Mend, Volume: id}, a.Sender)
+	o, err := c.runOnAnyNode(ctx, task.Task{Kind: task.Repair, Volume: id}, a.Sender)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "restic has read all of the repository of %s, and found no error. It takes snapshots and backups again.\n", id)
-	for _, s := range slices.Backward(o.States) {
+	for _, s := range slices.Backward(o.Backups) {
 		verdict := "whole"
 		if s.IsDamaged {
 			verdict = "lost"
@@ -253,19 +253,19 @@ func (c *Controller) Forget(ctx context.Context, id string, isConfirmed bool, ou
 	case slices.ContainsFunc(c.cluster.Volumes(), func(v *volume.Volume) bool { return v.Phase == volume.Creating && strings.HasPrefix(v.Source, id+"@") }):
 		return fmt.Errorf("a claim is being filled from a backup of %s. Wait for that", id)
 	}
-	o, err := c.consult(ctx, task.Task{Kind: task.List, Volume: id})
+	o, err := c.runOnAnyNode(ctx, task.Task{Kind: task.List, Volume: id})
 	if err != nil {
 		return err
 	}
 	var names []string
-	for _, s := range o.States {
+	for _, s := range o.Backups {
 		names = append(names, s.Snapshots...)
 	}
-	if len(o.States) == 0 {
+	if len(o.Backups) == 0 {
 		fmt.Fprintf(out, "%s has no backups.\n", id)
 	} else {
 		fmt.Fprintf(out, "All backups and snapshots of %s are deleted for good, also for other clusters and for VolumeSnapshots that name them. It has %d, and the newest is of %s.\n",
-			id, len(o.States), prose.DateWithZone(o.States[len(o.States)-1].Time.Unix()))
+			id, len(o.Backups), prose.DateWithZone(o.Backups[len(o.Backups)-1].Time.Unix()))
 	}
 	if !isConfirmed {
 		return errUnconfirmed

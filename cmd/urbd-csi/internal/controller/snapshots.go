@@ -116,7 +116,7 @@ func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotReques
 		return nil, errNoLocation
 	}
 	return &csi.DeleteSnapshotResponse{}, request.Later(s.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
-		if known := a.Snapshot(h.Keeper()); known != nil {
+		if known := a.Snapshot(h.PinName()); known != nil {
 			known.IsDeleted = true
 		} else if h.IsSnapshot() { // It may be that of another cluster.
 			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Name, IsReady: true, IsDeleted: true})
@@ -174,9 +174,9 @@ func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.S
 	} else if s != nil {
 		return nil, nil
 	}
-	found, err := c.look(ctx, h)
+	found, err := c.findBackup(ctx, h)
 	if found != nil && !h.IsSnapshot() && a.Version != "" { // Without an archive, this cluster removes no backup of the volume.
-		err = c.keepState(ctx, h, a.Sender)
+		err = c.pinBackup(ctx, h, a.Sender)
 	}
 	if found == nil || err != nil {
 		return nil, err
@@ -186,17 +186,17 @@ func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.S
 
 // pinBackup makes a snapshot of a backup that the sidecar is about to call ready. The retention policy could remove the
 // backup otherwise, and so could the deletion of the snapshot that it was stored for.
-func (c *Controller) keepState(ctx context.Context, h volume.Handle, sender string) error {
+func (c *Controller) pinBackup(ctx context.Context, h volume.Handle, sender string) error {
 	err := c.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
-		if s := a.Snapshot(h.Keeper()); s == nil {
-			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Keeper(), IsReady: true, Repository: a.Repository})
+		if s := a.Snapshot(h.PinName()); s == nil {
+			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.PinName(), IsReady: true, Repository: a.Repository})
 		} else if s.IsDeleted {
 			return fmt.Errorf("an earlier VolumeSnapshot of %s is still being deleted", h)
 		}
 		return nil
 	})
 	if err == nil {
-		_, err = c.consult(ctx, task.Task{Kind: task.Hold, Volume: h.Volume, Name: h.Name}, sender)
+		_, err = c.runOnAnyNode(ctx, task.Task{Kind: task.Pin, Volume: h.Volume, Name: h.Name}, sender)
 	}
 	return err
 }

@@ -23,7 +23,7 @@ import (
 // This file has the volumes that begin with the data of a snapshot or of another volume.
 
 // fillTimeout is how long one call waits for the data. The sidecar asks again, and shows the progress on the claim.
-const fillPatience = time.Minute
+const fillTimeout = time.Minute
 
 // checkNeeds refuses a new volume whose source or backup location is not available, and fits the volume to its source.
 // A volume that has been begun is not checked again, so that its creation can be repeated when the source is gone.
@@ -34,40 +34,40 @@ func (c *Controller) checkNeeds(ctx context.Context, v *volume.Volume, size *csi
 	if begun, err := c.cluster.ReadVolumes(ctx, v.ID); err != nil || len(begun) > 0 {
 		return err
 	}
-	switch h, isState := volume.ParseHandle(v.Source); {
+	switch h, isBackup := volume.ParseHandle(v.Source); {
 	case v.Backup != nil && c.Location == "":
 		return errNoLocation
-	case isState:
-		return c.fitState(ctx, v, size, h)
+	case isBackup:
+		return c.fitBackup(ctx, v, size, h)
 	case v.IsClone():
 		return c.fitOriginal(ctx, v, size)
 	}
 	return nil
 }
 
-func (c *Controller) fitState(ctx context.Context, v *volume.Volume, size *csi.CapacityRange, h volume.Handle) error {
+func (c *Controller) fitBackup(ctx context.Context, v *volume.Volume, size *csi.CapacityRange, h volume.Handle) error {
 	a, err := c.cluster.ReadArchive(ctx, h.Volume)
 	if err != nil {
 		return err
 	}
-	var found *task.State
+	var found *task.Backup
 	switch s := a.Snapshot(h.Name); {
 	case s != nil && (s.IsDeleted || s.Failure != ""):
 	case s != nil && s.IsPending():
 		return fmt.Errorf("the snapshot %s is not ready yet", h)
 	default:
-		if found, err = c.look(ctx, h, a.Sender); err != nil {
+		if found, err = c.findBackup(ctx, h, a.Sender); err != nil {
 			return err
 		}
 	}
 	if found == nil {
-		return c.noState(h)
+		return c.noBackup(h)
 	}
 	d := found.Description
 	return request.FitSource(v, size, d.FS, d.Size, found.Bytes, d.Sector)
 }
 
-func (c *Controller) noState(h volume.Handle) error {
+func (c *Controller) noBackup(h volume.Handle) error {
 	return status.Errorf(codes.NotFound, "there is no snapshot %s. 'urbd-csi backups' lists what %s has", h, c.Location)
 }
 
@@ -140,7 +140,7 @@ func (c *Controller) fill(ctx context.Context, v *volume.Volume, w decide.World,
 	if hasBegun(); last.HasEnded {
 		return c.endOfFill(ctx, v, node, last)
 	}
-	waiting, cancel := context.WithTimeout(ctx, fillPatience)
+	waiting, cancel := context.WithTimeout(ctx, fillTimeout)
 	defer cancel()
 	o, err := c.follow(waiting, node, t, func(o task.Outcome) error { last = o; return nil })
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -167,9 +167,9 @@ func (c *Controller) rejoin(ctx context.Context, v *volume.Volume, w decide.Worl
 // endOfFill gives a failure a final code if the source backup is gone. After any other code the provisioner goes on
 // asking, even when the claim has been deleted.
 func (c *Controller) endOfFill(ctx context.Context, v *volume.Volume, node string, o task.Outcome) error {
-	if h, isState := volume.ParseHandle(v.Source); isState && o.Failure != "" {
-		if found, err := c.look(ctx, h, node); found == nil && err == nil {
-			return c.noState(h)
+	if h, isBackup := volume.ParseHandle(v.Source); isBackup && o.Failure != "" {
+		if found, err := c.findBackup(ctx, h, node); found == nil && err == nil {
+			return c.noBackup(h)
 		}
 	}
 	return failureOf(node, o)

@@ -109,7 +109,7 @@ func (c *Controller) world() decide.World {
 			_, n.Declines = errors.AsType[link.Refusal](a.err)
 		}
 		if n.Network = c.Network; n.Report != nil {
-			n.Findings = c.judged[n.Name]
+			n.Findings = c.findings[n.Name]
 		}
 		w[n.Name] = &n
 	}
@@ -141,7 +141,7 @@ func (c *Controller) survey(id string) decide.World {
 
 // fetchFindings notes urbd's findings on a node that answers. They are fetched apart from the report, because they may
 // take long, and a failover must not wait for them.
-func (c *Controller) judge(ctx context.Context, n *decide.Node) {
+func (c *Controller) fetchFindings(ctx context.Context, n *decide.Node) {
 	ctx, cancel := context.WithTimeout(ctx, findingsLimit)
 	defer cancel()
 	f, err := c.agents.Findings(ctx, c.target(n))
@@ -153,7 +153,7 @@ func (c *Controller) judge(ctx context.Context, n *decide.Node) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.judged[n.Name] = f
+	c.findings[n.Name] = f
 }
 
 // examine is survey with new findings.
@@ -161,7 +161,7 @@ func (c *Controller) examine(ctx context.Context) decide.World {
 	var all sync.WaitGroup
 	for _, n := range c.survey("") {
 		if n.Report != nil {
-			all.Go(func() { c.judge(ctx, n) })
+			all.Go(func() { c.fetchFindings(ctx, n) })
 		}
 	}
 	all.Wait()

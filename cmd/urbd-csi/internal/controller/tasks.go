@@ -92,11 +92,11 @@ func (c *Controller) send(ctx context.Context, node string, t task.Task) (task.O
 }
 
 // runOnAnyNode has some node do a task on the backup location. wanted are the nodes that are preferred.
-func (c *Controller) consult(ctx context.Context, t task.Task, wanted ...string) (o task.Outcome, err error) {
+func (c *Controller) runOnAnyNode(ctx context.Context, t task.Task, wanted ...string) (o task.Outcome, err error) {
 	if t.Location, err = c.location(ctx); err != nil {
 		return o, err
 	}
-	node := c.world().Clerk(wanted...)
+	node := c.world().AnyServingNode(wanted...)
 	if node == "" {
 		return o, errors.New("no agent of this release answers. Look at the pods urbd-csi-agent")
 	}
@@ -114,27 +114,27 @@ func (c *Controller) changeRegister(ctx context.Context, kind task.Kind, id stri
 		return err
 	}
 	defer unlock()
-	_, err = c.consult(ctx, task.Task{Kind: kind, Volume: id}, wanted...)
+	_, err = c.runOnAnyNode(ctx, task.Task{Kind: kind, Volume: id}, wanted...)
 	return err
 }
 
 // lookupsAtOnce bounds the restic processes on one node when the sidecars ask for all claims of a new cluster at once.
-const looksAtOnce = 4
+const lookupsAtOnce = 4
 
 // findBackup returns nil if the backup location answers, and has no such backup. Without a name it returns the newest
 // backup of the volume.
-func (c *Controller) look(ctx context.Context, h volume.Handle, wanted ...string) (*task.State, error) {
+func (c *Controller) findBackup(ctx context.Context, h volume.Handle, wanted ...string) (*task.Backup, error) {
 	select {
-	case c.looks <- struct{}{}:
-		defer func() { <-c.looks }()
+	case c.lookups <- struct{}{}:
+		defer func() { <-c.lookups }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	o, err := c.consult(ctx, task.Task{Kind: task.Look, Volume: h.Volume, Name: h.Name}, wanted...)
-	if err != nil || len(o.States) == 0 {
+	o, err := c.runOnAnyNode(ctx, task.Task{Kind: task.Find, Volume: h.Volume, Name: h.Name}, wanted...)
+	if err != nil || len(o.Backups) == 0 {
 		return nil, err
 	}
-	return &o.States[0], nil
+	return &o.Backups[0], nil
 }
 
 // follow asks for a task with a key until that has ended, and calls note with each answer. An outcome that is not known

@@ -73,7 +73,7 @@ func (u *usage) archive(id string) *volume.Archive {
 func (u *usage) chores(a *volume.Archive, v *volume.Volume) decide.Chores {
 	var origin *volume.Snapshot
 	if v != nil {
-		if h, isState := volume.ParseHandle(v.Source); isState {
+		if h, isBackup := volume.ParseHandle(v.Source); isBackup {
 			origin = u.archive(h.Volume).Snapshot(h.Name)
 		}
 	}

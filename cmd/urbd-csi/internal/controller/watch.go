@@ -19,13 +19,13 @@ const (
 	guardPeriod = 2 * time.Second
 	// findingsPeriod is how often urbd's findings are fetched. It is below eventDelay, so a finding is seen twice
 	// before it becomes an event.
-	judgePeriod = 10 * time.Second
-	retryPeriod = 15 * time.Second // A repair that has failed waits so long.
-	apiLimit    = 10 * time.Second
+	findingsPeriod = 10 * time.Second
+	retryPeriod    = 15 * time.Second // A repair that has failed waits so long.
+	apiLimit       = 10 * time.Second
 	// eventDelay is how long a condition has to last before the claim gets an event about it.
-	newsPatience = 15 * time.Second
+	eventDelay = 15 * time.Second
 	// eventRefresh is how often a warning is repeated, so that its event does not expire.
-	newsPeriod = 30 * time.Minute
+	eventRefresh = 30 * time.Minute
 	// repeatPeriod is how often a repair that fails again and again says so.
 	repeatPeriod = 5 * time.Minute
 )
@@ -34,10 +34,10 @@ const (
 type watch struct {
 	*Controller
 	timers decide.Timers
-	told   map[string]news // The last warning of each volume that is not well.
+	told   map[string]lastEvent // The last warning of each volume that is not well.
 }
 
-type news struct {
+type lastEvent struct {
 	text string
 	at   time.Time
 }
@@ -45,7 +45,7 @@ type news struct {
 // Watch checks all volumes in rounds, until ctx ends.
 func (c *Controller) Watch(ctx context.Context) {
 	c.locateWitness(ctx)
-	for r := (&watch{Controller: c, told: map[string]news{}}); ctx.Err() == nil; _ = pause.For(ctx, roundPeriod) {
+	for r := (&watch{Controller: c, told: map[string]lastEvent{}}); ctx.Err() == nil; _ = pause.For(ctx, roundPeriod) {
 		r.round(ctx)
 	}
 }
@@ -76,11 +76,11 @@ func (r *watch) round(ctx context.Context) {
 		}
 	}
 	if term != nil {
-		r.mindUnowned(term, w, all, u.claims)
-		r.mindArchives(term, w, all, u)
+		r.reconcileUnowned(term, w, all, u.claims)
+		r.startArchiveJobs(term, w, all, u)
 		r.guard(term)
 	}
-	maps.DeleteFunc(r.told, func(id string, _ news) bool { return u.claims[id].Name == "" })
+	maps.DeleteFunc(r.told, func(id string, _ lastEvent) bool { return u.claims[id].Name == "" })
 }
 
 // askAll begins the questions that are due.
@@ -92,13 +92,13 @@ func (r *watch) askAll(ctx context.Context, w decide.World) {
 			_ = pause.For(ctx, time.Until(next))
 		})
 	}
-	every(judgePeriod, "locate the witness", func() { r.locateWitness(ctx) })
+	every(findingsPeriod, "locate the witness", func() { r.locateWitness(ctx) })
 	for _, n := range w {
 		if n.Topology != "" {
 			every(askPeriod, "ask "+n.Name, func() { r.ask(n, "") })
 		}
 		if n.Report != nil {
-			every(judgePeriod, "findings of "+n.Name, func() { r.judge(ctx, n) })
+			every(findingsPeriod, "findings of "+n.Name, func() { r.fetchFindings(ctx, n) })
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (c *Controller) tell(ctx context.Context, id string, claim Claim, e Event) 
 }
 
 // shouldReportFailure reports whether the claim of a volume has had no event about a failed repair lately.
-func (c *Controller) isNews(id string) bool {
+func (c *Controller) shouldReportFailure(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.failures, func(_ string, at time.Time) bool { return time.Since(at) > repeatPeriod })
@@ -186,13 +186,13 @@ func (c *Controller) setLabel(ctx context.Context, node, id string, isSet bool) 
 
 func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.World, claim Claim, u *usage) {
 	level, message := u.condition(v, w)
-	text := decide.Gist(v, w, u.pods(v)) + decide.LostSnapshots(u.archive(v.ID)) + u.lateBackup(v)
+	text := decide.ConditionKey(v, w, u.pods(v)) + decide.LostSnapshots(u.archive(v.ID)) + u.lateBackup(v)
 	last, wasUnwell := r.told[v.ID]
-	isNew := text != last.text || time.Since(last.at) > newsPeriod
-	if claim.Name == "" || v.Phase != volume.Ready || !r.timers.Lasts(v.ID, "", text, isNew && (level != health.OK || wasUnwell), newsPatience) {
+	isNew := text != last.text || time.Since(last.at) > eventRefresh
+	if claim.Name == "" || v.Phase != volume.Ready || !r.timers.Lasts(v.ID, "", text, isNew && (level != health.OK || wasUnwell), eventDelay) {
 		return
 	}
-	if r.told[v.ID] = (news{text, time.Now()}); level == health.OK {
+	if r.told[v.ID] = (lastEvent{text, time.Now()}); level == health.OK {
 		delete(r.told, v.ID)
 	}
 	reason := map[health.Level]string{health.OK: "VolumeHealthy", health.Warning: "VolumeDegraded", health.Critical: "VolumeUnavailable"}[level]
@@ -201,7 +201,7 @@ func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.Wo
 
 // reconcileUnowned adopts the volumes that have a PersistentVolume and no Secret, and removes the labels of volumes
 // that are gone.
-func (c *Controller) mindUnowned(ctx context.Context, w decide.World, all []*volume.Volume, claims map[string]Claim) {
+func (c *Controller) reconcileUnowned(ctx context.Context, w decide.World, all []*volume.Volume, claims map[string]Claim) {
 	for _, id := range w.Unowned(all) {
 		if claim, isWanted := claims[id]; isWanted {
 			c.repair(ctx, id, claim, decide.Overdue{}, nil)
@@ -240,7 +240,7 @@ func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue
 			release()
 		}
 		if unlock(); err != nil && ctx.Err() == nil {
-			if !c.isNews(id) {
+			if !c.shouldReportFailure(id) {
 				claim = Claim{} // Only the log has every try.
 			}
 			c.tell(ctx, id, claim, Event{true, "RepairFailed", err.Error()})

@@ -28,7 +28,7 @@ func Sender(a *volume.Archive, v *volume.Volume, w World) string {
 
 // AnyServingNode returns a node for work on the backup location that needs no volume, or "". The first of wanted that
 // answers is taken, because restic removes a stale lock at once only if its own machine has left it.
-func (w World) Clerk(wanted ...string) string {
+func (w World) AnyServingNode(wanted ...string) string {
 	for _, n := range w.Sorted() {
 		wanted = append(wanted, n.Name)
 	}
@@ -82,7 +82,7 @@ func BackupAge(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Time
 // LateBackup says that the backup of a volume is too old, or returns "". The text stays the same for as long as that lasts.
 func LateBackup(a *volume.Archive, v *volume.Volume, hasClaim bool, now time.Time) string {
 	switch age, isExpected := BackupAge(a, v, hasClaim, now); {
-	case !isExpected || age <= v.Backup.Patience():
+	case !isExpected || age <= v.Backup.MaxAge():
 		return ""
 	case a.Newest.IsZero():
 		return "It has no backup yet."

@@ -17,7 +17,7 @@ func Condition(v *volume.Volume, w World, pods []Pod) (health.Level, string) {
 
 // ConditionKey returns a text that stays the same for as long as the condition does. urbd's reasons would not do,
 // because they contain times and figures that change.
-func Gist(v *volume.Volume, w World, pods []Pod) string {
+func ConditionKey(v *volume.Volume, w World, pods []Pod) string {
 	level, text := condition(v, w, pods, func(f volume.Finding) string { return string(f.Kind) })
 	return level.String() + text
 }

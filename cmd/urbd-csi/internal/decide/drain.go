@@ -11,30 +11,30 @@ import (
 // it under a budget. A node that is cordoned and has no guard has been drained, and may vanish at any time.
 
 // A GuardClass is the label that puts a guard under a disruption budget.
-type Hold string
+type GuardClass string
 
 // These are the classes.
 const (
-	Needed Hold = "needed" // Its budget allows no eviction.
-	Spare  Hold = "spare"  // Its budget allows one, so that the API server lets only one of two drains through.
+	Needed GuardClass = "needed" // Its budget allows no eviction.
+	Spare  GuardClass = "spare"  // Its budget allows one, so that the API server lets only one of two drains through.
 	// Late is Needed on a node that has been drained already. Such a guard is deleted when it is not needed any more.
-	Late Hold = "late"
+	Late GuardClass = "late"
 )
 
 // A Guard is the pod of one node.
 type Guard struct {
-	Hold    Hold
+	Class   GuardClass
 	Why     string // It says why the node is needed.
 	IsReady bool   // A budget counts only such pods.
 }
 
 // Guards returns the guards that the nodes should have. has are those that they have. Both are by the nodes' names.
 func Guards(all []*volume.Volume, w World, has map[string]Guard) map[string]Guard {
-	isLate := func(n *Node) bool { return n.IsCordoned && (has[n.Name].Hold == "" || has[n.Name].Hold == Late) }
+	isLate := func(n *Node) bool { return n.IsCordoned && (has[n.Name].Class == "" || has[n.Name].Class == Late) }
 	// Nodes with late guards are let go one after the other, or they would wait for each other.
 	gone, leaving, volumesOf := map[string]bool{}, map[string]bool{}, map[string][]*volume.Volume{}
 	for _, n := range w {
-		gone[n.Name], leaving[n.Name] = n.IsDown || n.IsCordoned && has[n.Name].Hold == "", n.IsDown || isLate(n)
+		gone[n.Name], leaving[n.Name] = n.IsDown || n.IsCordoned && has[n.Name].Class == "", n.IsDown || isLate(n)
 	}
 	for _, v := range all {
 		for _, m := range slices.Concat(v.Members, v.Former) {
@@ -56,15 +56,15 @@ func Guards(all []*volume.Volume, w World, has map[string]Guard) map[string]Guar
 		}
 		switch {
 		case why != "" && isLate(n):
-			wanted[n.Name] = Guard{Hold: Late, Why: why}
+			wanted[n.Name] = Guard{Class: Late, Why: why}
 		case why != "":
-			wanted[n.Name] = Guard{Hold: Needed, Why: why}
+			wanted[n.Name] = Guard{Class: Needed, Why: why}
 		case len(volumesOf[n.Name]) == 0 || n.IsDown || isLate(n):
 			gone[n.Name] = true
 		case has[n.Name].IsReady:
-			wanted[n.Name] = Guard{Hold: Spare}
+			wanted[n.Name] = Guard{Class: Spare}
 		default:
-			wanted[n.Name] = Guard{Hold: Needed, Why: "This pod has not started yet."}
+			wanted[n.Name] = Guard{Class: Needed, Why: "This pod has not started yet."}
 		}
 	}
 	return wanted

@@ -8,7 +8,7 @@ import (
 )
 
 // replacementTimeout is how long the pod of a daemon may take to be replaced. Its mounts stay meanwhile.
-const replacementPatience = 2 * time.Minute
+const replacementTimeout = 2 * time.Minute
 
 // Timers measure for how long conditions have been true. A condition that is not asked about in a round is forgotten.
 // The zero value is usable.
@@ -38,7 +38,7 @@ func (t *Timers) Lasts(id, node, what string, holds bool, least time.Duration) b
 
 // Lost returns the nodes whose pods have to move: for the grace period they have been unable to serve the volume, while
 // another member could.
-func Lost(v *volume.Volume, w World, t *Timers, patience time.Duration) (nodes []string) {
+func Lost(v *volume.Volume, w World, t *Timers, gracePeriod time.Duration) (nodes []string) {
 	for _, m := range slices.Concat(v.Members, v.Former) {
 		mayTakeOver := func(other volume.Member) bool {
 			c := w.Copy(other.Node, v.ID)
@@ -48,8 +48,8 @@ func Lost(v *volume.Volume, w World, t *Timers, patience time.Duration) (nodes [
 		n := w[m.Node]
 		isReplaced := n != nil && (n.Refuses || n.Report != nil && n.Report.Daemon == volume.Absent)
 		// The short wait begins anew with the next daemon, which needs a moment to connect.
-		isDead := t.Lasts(v.ID, m.Node, "dead", isLost && !isReplaced, patience)
-		if t.Lasts(v.ID, m.Node, "lost", isLost, max(patience, replacementPatience)) || isDead {
+		isDead := t.Lasts(v.ID, m.Node, "dead", isLost && !isReplaced, gracePeriod)
+		if t.Lasts(v.ID, m.Node, "lost", isLost, max(gracePeriod, replacementTimeout)) || isDead {
 			nodes = append(nodes, m.Node)
 		}
 	}

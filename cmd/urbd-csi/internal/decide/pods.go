@@ -175,7 +175,7 @@ func (p *placement) hostFor(pod Pod) (host *Node) {
 
 // addDisk gives a disk to a member that has none: if the volume has too few copies, or if its pod runs on that member
 // and cannot run on a node with the data.
-func (p *placement) restock(overdue Overdue) Step {
+func (p *placement) addDisk(overdue Overdue) Step {
 	v, w, user := p.v, p.w, p.w.User(p.v)
 	lacksDisk := disksOf(v) < v.Copies
 	if !lacksDisk && !overdue.Remote || !w.IsWhole(v) {
@@ -184,20 +184,20 @@ func (p *placement) restock(overdue Overdue) Step {
 	p.chosen = v.Members
 	next := v.Next()
 	next.Changing = true
-	var heir *volume.Member
+	var recipient *volume.Member
 	for i, m := range next.Members { // The member that has joined last is the one that a pod has asked for.
-		if (lacksDisk || m.Node == user) && p.mayInherit(m) && (heir == nil || heir.Node != user) {
-			heir = &next.Members[i]
+		if (lacksDisk || m.Node == user) && p.mayGetDisk(m) && (recipient == nil || recipient.Node != user) {
+			recipient = &next.Members[i]
 		}
 	}
-	if heir != nil && lacksDisk {
-		heir.Disk = true
-		return Step{Action: Replace, Volume: next, Why: "It has too few copies, so " + heir.Node + " gets one."}
-	} else if heir != nil {
+	if recipient != nil && lacksDisk {
+		recipient.Disk = true
+		return Step{Action: Replace, Volume: next, Why: "It has too few copies, so " + recipient.Node + " gets one."}
+	} else if recipient != nil {
 		disks := slices.DeleteFunc(slices.Clone(v.Members), func(m volume.Member) bool { return !m.Disk })
 		pod := firstPod(p.wishes.Pods)
 		loser := slices.MinFunc(disks, func(a, b volume.Member) int { return int(count(pod.fits(w[a.Node])) - count(pod.fits(w[b.Node]))) })
-		heir.Disk, next.Member(loser.Node).Disk = true, false
+		recipient.Disk, next.Member(loser.Node).Disk = true, false
 		return Step{Action: Replace, Volume: next, Why: fmt.Sprintf("Its pod runs on %s, so the copy of %s moves there.", user, loser.Node)}
 	}
 	idle := slices.IndexFunc(v.Members, func(m volume.Member) bool { return !m.Disk && m.Node != user && !hasPodOn(p.wishes.Pods, m.Node) })

@@ -137,7 +137,7 @@ func TestGuards(t *testing.T) {
 		"and is needed again":     {func(s *scene, has map[string]Guard) { drained(s, has, "a"); s.kill("b") }, "a:late b:needed c:needed"},
 		"two are drained":         {func(s *scene, has map[string]Guard) { drained(s, has, "a"); drained(s, has, "b") }, "a:late b:late c:needed"},
 		"of which one may go": {func(s *scene, has map[string]Guard) {
-			s.w["a"].IsCordoned, s.w["b"].IsCordoned, has["a"], has["b"] = true, true, Guard{Hold: Late}, Guard{Hold: Late}
+			s.w["a"].IsCordoned, s.w["b"].IsCordoned, has["a"], has["b"] = true, true, Guard{Class: Late}, Guard{Class: Late}
 		}, "b:late c:needed"},
 		"a resync":          {func(s *scene, _ map[string]Guard) { s.copy("b").IsGood = false }, "a:needed b:spare c:needed"},
 		"a deleted Node":    {func(s *scene, _ map[string]Guard) { delete(s.w, "b") }, "a:needed c:needed"},
@@ -151,12 +151,12 @@ func TestGuards(t *testing.T) {
 	} {
 		s, has := newScene("d"), map[string]Guard{}
 		for node := range s.w {
-			has[node] = Guard{Hold: Spare, IsReady: true}
+			has[node] = Guard{Class: Spare, IsReady: true}
 		}
 		c.change(s, has)
 		guards, got := Guards([]*volume.Volume{s.v}, s.w, has), []string{}
 		for _, node := range slices.Sorted(maps.Keys(guards)) {
-			got = append(got, fmt.Sprint(node, ":", guards[node].Hold))
+			got = append(got, fmt.Sprint(node, ":", guards[node].Class))
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: %v, want %s", name, guards, c.want)

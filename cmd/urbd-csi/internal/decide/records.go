@@ -21,8 +21,8 @@ func (w World) record(node, id string) *volume.Volume {
 	return nil
 }
 
-// vouchers returns those of some members that have this very record.
-func (w World) vouchers(r *volume.Volume, members []volume.Member) (nodes []string) {
+// nodesWithRecord returns those of some members that have this very record.
+func (w World) nodesWithRecord(r *volume.Volume, members []volume.Member) (nodes []string) {
 	for _, m := range members {
 		if reflect.DeepEqual(w.record(m.Node, r.ID), r) && !slices.Contains(nodes, m.Node) {
 			nodes = append(nodes, m.Node)
@@ -48,7 +48,7 @@ func (w World) Recorded(id string) (newest *volume.Volume) {
 			needed = 1
 		}
 		isPossible := r.Phase != volume.Deleting // No agent stores that phase.
-		if isPossible && (newest == nil || r.IsNewer(newest)) && len(w.vouchers(r, r.Members)) >= needed {
+		if isPossible && (newest == nil || r.IsNewer(newest)) && len(w.nodesWithRecord(r, r.Members)) >= needed {
 			newest = r
 		}
 	}
@@ -105,9 +105,9 @@ func (w World) Overtaken(v *volume.Volume) *volume.Volume {
 // succeeds reports whether the members of a Secret bear a later record out: one of them has it, or all have left the volume.
 func (w World) succeeds(r, v *volume.Volume) bool {
 	mayStay := func(m volume.Member) bool { return w.isSilent(m) || w.record(m.Node, v.ID) != nil }
-	isConfirmed := len(w.vouchers(r, r.Members)) > 1
+	isConfirmed := len(w.nodesWithRecord(r, r.Members)) > 1
 	haveLeft := isConfirmed && !slices.ContainsFunc(v.Members, mayStay)
-	oneHasIt := len(w.vouchers(r, v.Members)) > 0 && (isConfirmed || !slices.ContainsFunc(v.Members, w.isSilent))
+	oneHasIt := len(w.nodesWithRecord(r, v.Members)) > 0 && (isConfirmed || !slices.ContainsFunc(v.Members, w.isSilent))
 	return v.Check() != nil || haveLeft || oneHasIt
 }
 
@@ -131,7 +131,7 @@ func (w World) Dispute(v *volume.Volume) string {
 	if slices.ContainsFunc(v.Members, func(m volume.Member) bool { return w.Copy(m.Node, v.ID).IsQuorate() }) {
 		return ""
 	}
-	if r := w.Recorded(v.ID); r != nil && (r.IsNewer(v) || r.Number != v.Number) && len(w.vouchers(r, r.Members)) > 1 && w.Overtaken(v) == nil {
+	if r := w.Recorded(v.ID); r != nil && (r.IsNewer(v) || r.Number != v.Number) && len(w.nodesWithRecord(r, r.Members)) > 1 && w.Overtaken(v) == nil {
 		return "Other nodes than those of its Secret have a later record, so nothing is changed. Was etcd restored? " + remake
 	}
 	return ""

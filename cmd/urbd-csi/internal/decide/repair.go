@@ -11,13 +11,13 @@ import (
 
 const (
 	// failureGracePeriod lets a disk be attached after a boot, and a Node be registered again.
-	failurePatience = 30 * time.Second
+	failureGracePeriod = 30 * time.Second
 	// creationTimeout ends a creation that does not succeed, or for which nobody asks any more.
-	creationPatience = 10 * time.Minute
+	creationTimeout = 10 * time.Minute
 	// startGracePeriod lets the scheduler try the nodes with disks first.
-	startPatience = 3 * time.Second
+	startGracePeriod = 3 * time.Second
 	// remoteGracePeriod keeps the data from following a pod that runs on a node only briefly.
-	remotePatience = time.Minute
+	remoteGracePeriod = time.Minute
 )
 
 // An Action is what a Step does.
@@ -56,16 +56,16 @@ type Overdue struct {
 
 // OverdueOf finds the conditions of a volume that have outlasted their grace periods. A cordoned node is away on
 // purpose, so it is not replaced.
-func OverdueOf(v *volume.Volume, w World, pods []Pod, t *Timers, patience time.Duration) (o Overdue) {
+func OverdueOf(v *volume.Volume, w World, pods []Pod, t *Timers, gracePeriod time.Duration) (o Overdue) {
 	pod, user := firstPod(pods), w.User(v)
-	o.Start = t.Lasts(v.ID, "", "start", pod.IsStuck && user == "", startPatience)
-	o.Idle = t.Lasts(v.ID, user, "idle", pod.IsStuck && user != "" && !hasPodOn(pods, user), min(patience, failurePatience))
+	o.Start = t.Lasts(v.ID, "", "start", pod.IsStuck && user == "", startGracePeriod)
+	o.Idle = t.Lasts(v.ID, user, "idle", pod.IsStuck && user != "" && !hasPodOn(pods, user), min(gracePeriod, failureGracePeriod))
 	isRemote := user != "" && pod.Node == user && !v.HasDisk(user) && pod.fits(w[user]) && !w.hasHome(v, pod, true)
-	o.Remote = t.Lasts(v.ID, user, "remote", isRemote, min(patience, remotePatience))
+	o.Remote = t.Lasts(v.ID, user, "remote", isRemote, min(gracePeriod, remoteGracePeriod))
 	for _, m := range v.Members {
 		n, isAway := w[m.Node], w.IsAway(v, m)
-		hasFailed := t.Lasts(v.ID, m.Node, "failed", w.hasFailed(v, m) || isAway && n == nil, min(patience, failurePatience))
-		if t.Lasts(v.ID, m.Node, "away", isAway && (n == nil || !n.IsCordoned), patience) || hasFailed {
+		hasFailed := t.Lasts(v.ID, m.Node, "failed", w.hasFailed(v, m) || isAway && n == nil, min(gracePeriod, failureGracePeriod))
+		if t.Lasts(v.ID, m.Node, "away", isAway && (n == nil || !n.IsCordoned), gracePeriod) || hasFailed {
 			o.Members = append(o.Members, m.Node)
 		}
 	}
@@ -73,7 +73,7 @@ func OverdueOf(v *volume.Volume, w World, pods []Pod, t *Timers, patience time.D
 		c := w.Copy(m.Node, v.ID)
 		return c != nil && (c.IsZeroing || c.IsFilling)
 	}
-	o.Creation = t.Lasts(v.ID, "", "creating", v.Phase == volume.Creating && !slices.ContainsFunc(v.Members, isAtWork), creationPatience)
+	o.Creation = t.Lasts(v.ID, "", "creating", v.Phase == volume.Creating && !slices.ContainsFunc(v.Members, isAtWork), creationTimeout)
 	return o
 }
 
@@ -101,7 +101,7 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 		return Step{Action: Store, Volume: next}
 	}
 	p := &placement{v: v, w: w, all: all, wishes: wishes}
-	for _, decide := range []func(Overdue) Step{p.follow, p.resume, p.replace, p.changeWitness, p.join, p.converge, p.demote, p.complete, p.restock, p.evacuate, p.clean} {
+	for _, decide := range []func(Overdue) Step{p.follow, p.resume, p.replace, p.changeWitness, p.join, p.converge, p.demote, p.complete, p.addDisk, p.evacuate, p.clean} {
 		if step := decide(overdue); step.Action != Nothing {
 			return step
 		}
@@ -192,17 +192,17 @@ func (p *placement) replace(overdue Overdue) Step {
 			next.Witness, rest = &volume.Witness{}, append(rest, spare)
 			next.Former = without(next.Former, spare.Node)
 		}
-		heir := slices.IndexFunc(rest, func(o volume.Member) bool { return v.Member(o.Node) == nil || p.mayInherit(o) })
-		if !m.Disk || heir < 0 {
+		recipient := slices.IndexFunc(rest, func(o volume.Member) bool { return v.Member(o.Node) == nil || p.mayGetDisk(o) })
+		if !m.Disk || recipient < 0 {
 			continue
 		}
-		rest[heir].Disk, m.Disk = true, false
+		rest[recipient].Disk, m.Disk = true, false
 		if next.Members = rest; isAway {
 			next.Former = append(next.Former, m)
 		} else {
 			next.Members = append(rest, m)
 		}
-		return Step{Action: Replace, Volume: next, Why: fmt.Sprintf("%s, so its copy is rebuilt on %s.", why, rest[heir].Node)}
+		return Step{Action: Replace, Volume: next, Why: fmt.Sprintf("%s, so its copy is rebuilt on %s.", why, rest[recipient].Node)}
 	}
 	return Step{}
 }
@@ -220,7 +220,7 @@ func (p *placement) besideWitness() (m volume.Member, isFound bool) {
 }
 
 // mayGetDisk reports whether a member without a disk can get one.
-func (p *placement) mayInherit(m volume.Member) bool {
+func (p *placement) mayGetDisk(m volume.Member) bool {
 	c := p.w.Copy(m.Node, p.v.ID)
 	return !m.Disk && c != nil && c.DiskSize == 0 && !p.w[m.Node].IsEvacuated && p.objectionToDisk(p.w[m.Node]) == ""
 }

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	holdLabel     = "urbd.github.io/guard" // Its value is a decide.GuardClass.
-	whyAnnotation = "urbd.github.io/why"
+	guardClassLabel = "urbd.github.io/guard" // Its value is a decide.GuardClass.
+	whyAnnotation   = "urbd.github.io/why"
 )
 
 // Guard reads the guards, and makes them as plan says. They and their budgets belong to the chart's PodTemplate, and go with it.
@@ -41,7 +41,7 @@ func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Gua
 	held := map[string]bool{}
 	for _, guards := range []map[string]decide.Guard{has, wanted} {
 		for node, g := range guards {
-			if g.Hold != decide.Spare {
+			if g.Class != decide.Spare {
 				held[node] = true
 			}
 		}
@@ -54,7 +54,7 @@ func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Gua
 	var isUnsafe bool
 	var errs []error
 	for node, p := range pods {
-		if wanted[node].Hold != decide.Spare {
+		if wanted[node].Class != decide.Spare {
 			err := c.changeGuard(ctx, template, p, wanted[node])
 			errs, isUnsafe = append(errs, err), isUnsafe || err != nil
 		}
@@ -62,7 +62,7 @@ func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Gua
 	for node, g := range wanted {
 		if pods[node] == nil {
 			errs = append(errs, c.addGuard(ctx, template, node, g))
-		} else if g.Hold == decide.Spare {
+		} else if g.Class == decide.Spare {
 			spare++
 		}
 	}
@@ -73,7 +73,7 @@ func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Gua
 		return errors.Join(append(errs, err)...)
 	}
 	for node, p := range pods {
-		if wanted[node].Hold == decide.Spare {
+		if wanted[node].Class == decide.Spare {
 			errs = append(errs, c.changeGuard(ctx, template, p, wanted[node]))
 		}
 	}
@@ -83,7 +83,7 @@ func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Gua
 // readGuards asks the API server itself, because a cache may not know of an eviction yet. It deletes the guards that have ended.
 func (c *Cluster) readGuards(ctx context.Context) (pods map[string]*core.Pod, has map[string]decide.Guard, err error) {
 	var list core.PodList
-	err = c.core.Get().Namespace(c.namespace).Resource("pods").Param("labelSelector", holdLabel).Do(ctx).Into(&list)
+	err = c.core.Get().Namespace(c.namespace).Resource("pods").Param("labelSelector", guardClassLabel).Do(ctx).Into(&list)
 	pods, has = map[string]*core.Pod{}, map[string]decide.Guard{}
 	for i := range list.Items {
 		switch p := &list.Items[i]; {
@@ -92,7 +92,7 @@ func (c *Cluster) readGuards(ctx context.Context) (pods map[string]*core.Pod, ha
 			err = errors.Join(err, c.deleteGuard(ctx, p))
 		default:
 			isReady := slices.ContainsFunc(p.Status.Conditions, func(c core.PodCondition) bool { return c.Type == core.PodReady && c.Status == core.ConditionTrue })
-			pods[p.Spec.NodeName], has[p.Spec.NodeName] = p, decide.Guard{Hold: decide.Hold(p.Labels[holdLabel]), IsReady: isReady}
+			pods[p.Spec.NodeName], has[p.Spec.NodeName] = p, decide.Guard{Class: decide.GuardClass(p.Labels[guardClassLabel]), IsReady: isReady}
 		}
 	}
 	return pods, has, err
@@ -100,7 +100,7 @@ func (c *Cluster) readGuards(ctx context.Context) (pods map[string]*core.Pod, ha
 
 // guardedBy returns NAMESPACE/NODE for a guard that runs. The API server evicts a pending pod without a look at its budget.
 func guardedBy(p *core.Pod) []string {
-	if p.Labels[holdLabel] == "" || p.Status.Phase != core.PodRunning || p.DeletionTimestamp != nil {
+	if p.Labels[guardClassLabel] == "" || p.Status.Phase != core.PodRunning || p.DeletionTimestamp != nil {
 		return nil
 	}
 	return []string{p.Namespace + "/" + p.Spec.NodeName}
@@ -116,7 +116,7 @@ func ownedBy(t *core.PodTemplate) []meta.OwnerReference {
 }
 
 func (c *Cluster) addGuard(ctx context.Context, t *core.PodTemplate, node string, g decide.Guard) error {
-	p := &core.Pod{GenerateName: t.Name + "-", Labels: map[string]string{holdLabel: string(g.Hold)}, Annotations: map[string]string{whyAnnotation: g.Why},
+	p := &core.Pod{GenerateName: t.Name + "-", Labels: map[string]string{guardClassLabel: string(g.Class)}, Annotations: map[string]string{whyAnnotation: g.Why},
 		OwnerReferences: ownedBy(t), Spec: t.Template.Spec}
 	maps.Copy(p.Labels, t.Template.Labels)
 	maps.Copy(p.Annotations, t.Template.Annotations)
@@ -127,13 +127,13 @@ func (c *Cluster) addGuard(ctx context.Context, t *core.PodTemplate, node string
 // changeGuard deletes a guard for the zero value. An upgrade gives it the new image in place, so that its node is never unguarded.
 func (c *Cluster) changeGuard(ctx context.Context, t *core.PodTemplate, p *core.Pod, g decide.Guard) error {
 	container := t.Template.Spec.Containers[0]
-	if g.Hold == "" {
+	if g.Class == "" {
 		return c.deleteGuard(ctx, p)
-	} else if p.Labels[holdLabel] == string(g.Hold) && p.Annotations[whyAnnotation] == g.Why && p.Spec.Containers[0].Image == container.Image {
+	} else if p.Labels[guardClassLabel] == string(g.Class) && p.Annotations[whyAnnotation] == g.Why && p.Spec.Containers[0].Image == container.Image {
 		return nil
 	}
 	patch, err := jsonform.Marshal(map[string]any{
-		"metadata": map[string]any{"labels": map[string]any{holdLabel: g.Hold}, "annotations": map[string]any{whyAnnotation: g.Why}},
+		"metadata": map[string]any{"labels": map[string]any{guardClassLabel: g.Class}, "annotations": map[string]any{whyAnnotation: g.Why}},
 		"spec":     map[string]any{"containers": []any{map[string]any{"name": container.Name, "image": container.Image}}}})
 	if err != nil {
 		return err
@@ -142,16 +142,16 @@ func (c *Cluster) changeGuard(ctx context.Context, t *core.PodTemplate, p *core.
 }
 
 // setBudget makes the disruption budget that keeps at least so many of the guards of some classes.
-func (c *Cluster) setBudget(ctx context.Context, t *core.PodTemplate, least int, holds ...decide.Hold) error {
-	b := &policy.PodDisruptionBudget{Name: t.Name + "-" + string(holds[0]), OwnerReferences: ownedBy(t)}
+func (c *Cluster) setBudget(ctx context.Context, t *core.PodTemplate, least int, classes ...decide.GuardClass) error {
+	b := &policy.PodDisruptionBudget{Name: t.Name + "-" + string(classes[0]), OwnerReferences: ownedBy(t)}
 	if err := c.budgets.Get().Namespace(c.namespace).Resource("poddisruptionbudgets").Name(b.Name).Do(ctx).Into(b); unlessGone(err) != nil {
 		return err
 	}
 	if b.Spec.MinAvailable != nil && b.Spec.MinAvailable.IntValue() == least {
 		return nil
 	}
-	selected := meta.LabelSelectorRequirement{Key: holdLabel, Operator: meta.LabelSelectorOpIn}
-	for _, h := range holds {
+	selected := meta.LabelSelectorRequirement{Key: guardClassLabel, Operator: meta.LabelSelectorOpIn}
+	for _, h := range classes {
 		selected.Values = append(selected.Values, string(h))
 	}
 	b.Spec = policy.PodDisruptionBudgetSpec{MinAvailable: new(intstr.FromInt32(int32(least))), Selector: &meta.LabelSelector{MatchExpressions: []meta.LabelSelectorRequirement{selected}}}

@@ -115,7 +115,7 @@ func slim(object any) (any, error) {
 	case *core.Pod:
 		conditions := slices.DeleteFunc(o.Status.Conditions, func(c core.PodCondition) bool { return c.Reason != core.PodReasonUnschedulable })
 		o.ManagedFields, o.Status = nil, core.PodStatus{Phase: o.Status.Phase, Conditions: conditions}
-		if o.Labels[holdLabel] == "" {
+		if o.Labels[guardClassLabel] == "" {
 			o.Labels = nil
 		}
 		maps.DeleteFunc(o.Annotations, func(key, _ string) bool { return key != failOverAnnotation })

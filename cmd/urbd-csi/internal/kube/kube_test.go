@@ -101,13 +101,13 @@ func TestOneControllerLeadsAtATime(t *testing.T) {
 		a.silent.Store(1)
 		expectAfter(time.Minute, b)
 		b.silent.Store(4)
-		time.Sleep(reachPatience + 3*leasePeriod) // Both may lead for one period.
+		time.Sleep(reachGracePeriod + 3*leasePeriod) // Both may lead for one period.
 		if synctest.Wait(); b.leads.Load() {
 			t.Fatal("the one that hears a single agent still leads")
 		}
 		expectAfter(time.Minute, a)
 		b.silent.Store(0)
-		time.Sleep(reachPatience + 3*leasePeriod)
+		time.Sleep(reachGracePeriod + 3*leasePeriod)
 		expectAfter(time.Minute, b)
 
 		b.stop()
@@ -207,7 +207,7 @@ func TestOnlyAGuardThatRunsCounts(t *testing.T) {
 		"another namespace": func(p *core.Pod) { p.Namespace = "shop" },
 	} {
 		c := &Cluster{namespace: "urbd", pods: cache.NewIndexer(cache.MetaNamespaceKeyFunc, podIndexers), nodes: cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil)}
-		p := &core.Pod{Namespace: "urbd", Labels: map[string]string{holdLabel: "spare"}, Spec: core.PodSpec{NodeName: "a"}, Status: core.PodStatus{Phase: core.PodRunning}}
+		p := &core.Pod{Namespace: "urbd", Labels: map[string]string{guardClassLabel: "spare"}, Spec: core.PodSpec{NodeName: "a"}, Status: core.PodStatus{Phase: core.PodRunning}}
 		change(p)
 		_, _ = slim(p) // It works in place, and never fails.
 		if err := errors.Join(c.pods.Add(p), c.nodes.Add(&core.Node{Name: "a"})); err != nil || c.Nodes()[0].LacksGuard == (name == "runs") {

@@ -20,8 +20,8 @@ const (
 	leasePeriod   = 2 * time.Second
 	// reachAnnotation says how many agents the holder reaches. A controller that has reached more for reachGracePeriod
 	// takes the Lease.
-	reachAnnotation = "urbd.github.io/agents"
-	reachPatience   = 5 * time.Second
+	reachAnnotation  = "urbd.github.io/agents"
+	reachGracePeriod = 5 * time.Second
 )
 
 // Compete calls lead for each term in which this process holds the Lease, until ctx ends. lead must not wait. reach counts the
@@ -84,7 +84,7 @@ func (l *lease) write(ctx context.Context, holder string) bool {
 	if !isHeld || theirs >= reach || l.matched.IsZero() {
 		l.matched = time.Now()
 	}
-	if l.isAnothers = isHeld && time.Since(l.seen) < leaseDuration && time.Since(l.matched) < reachPatience; l.isAnothers {
+	if l.isAnothers = isHeld && time.Since(l.seen) < leaseDuration && time.Since(l.matched) < reachGracePeriod; l.isAnothers {
 		return false
 	}
 	meta.SetMetaDataAnnotation(&now.ObjectMeta, reachAnnotation, strconv.Itoa(reach))

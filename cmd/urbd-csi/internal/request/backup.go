@@ -23,8 +23,8 @@ const everyKey, keepKey = "backupEvery", "backupKeep"
 
 // scheduleOf returns nil for a class without repeated backups.
 func scheduleOf(parameters map[string]string) (*volume.Schedule, error) {
-	every, rule := parameters[everyKey], parameters[keepKey]
-	if every == "" && rule == "" {
+	every, policy := parameters[everyKey], parameters[keepKey]
+	if every == "" && policy == "" {
 		return nil, nil
 	}
 	seconds, err := farcopy.ParsePeriod(every)
@@ -32,13 +32,13 @@ func scheduleOf(parameters map[string]string) (*volume.Schedule, error) {
 		return nil, invalid("the class's %s: %v", everyKey, err)
 	}
 	s := &volume.Schedule{Seconds: seconds, Since: time.Now().Unix()}
-	if rule == "" {
-		s.Keep = model.KeepFor(s.Period())
+	if policy == "" {
+		s.Retention = model.RetentionFor(s.Period())
 		return s, nil
 	}
-	k := &s.Keep
+	k := &s.Retention
 	counts := map[string]*int{"last": &k.Last, "minutely": &k.Minutely, "hourly": &k.Hourly, "daily": &k.Daily, "weekly": &k.Weekly, "monthly": &k.Monthly}
-	for part := range strings.SplitSeq(rule, ",") {
+	for part := range strings.SplitSeq(policy, ",") {
 		name, digits, _ := strings.Cut(strings.TrimSpace(part), "=")
 		count, err := strconv.Atoi(digits)
 		if err != nil || counts[name] == nil {

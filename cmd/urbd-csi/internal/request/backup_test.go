@@ -12,12 +12,12 @@ import (
 )
 
 func TestSchedules(t *testing.T) {
-	for parameters, want := range map[[2]string]model.Keep{
+	for parameters, want := range map[[2]string]model.Retention{
 		{"1d", ""}: {Last: 3, Daily: 7}, {"1h", ""}: {Last: 3, Hourly: 24, Daily: 7}, {"1h", "last=2, monthly=12"}: {Last: 2, Monthly: 12},
 		{"", "last=2"}: {}, {"1w", ""}: {}, {"0s", ""}: {}, {"1h", "last"}: {}, {"1h", "yearly=1"}: {}, {"1h", "last=1,last=2"}: {}, {"1h", "last=-1"}: {}, {"1h", "daily=401"}: {},
 	} {
 		s, err := scheduleOf(map[string]string{everyKey: parameters[0], keepKey: parameters[1]})
-		if isRefused := want == (model.Keep{}); isRefused != (status.Code(err) == codes.InvalidArgument) || !isRefused && s.Keep != want {
+		if isRefused := want == (model.Retention{}); isRefused != (status.Code(err) == codes.InvalidArgument) || !isRefused && s.Retention != want {
 			t.Errorf("%q: %+v, %v; want %+v", parameters, s, err, want)
 		}
 	}

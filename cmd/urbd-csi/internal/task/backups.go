@@ -34,9 +34,9 @@ func (r *run) repository(name string) *restic.Repository {
 	return &restic.Repository{Location: strings.TrimSuffix(l.Address, "/") + "/" + name, Password: l.Password, Env: l.Env}
 }
 
-func (r *run) place(id string) backup.Place {
+func (r *run) destination(id string) backup.Destination {
 	repository := r.repository(id)
-	return backup.Place{Restic: repository.Location, Keys: &farcopy.Keys{Password: repository.Password, Env: repository.Env}}
+	return backup.Destination{Restic: repository.Location, Keys: &farcopy.Keys{Password: repository.Password, Env: repository.Env}}
 }
 
 func (r *run) store(ctx context.Context) error {
@@ -45,7 +45,7 @@ func (r *run) store(ctx context.Context) error {
 		return err
 	}
 	isSnapshot, isCut := r.Name != "", false
-	o := backup.Options{Resource: r.Volume, Node: r.Node, Place: r.place(r.Volume), Keep: r.Keep, AnyDate: true, Snapshot: r.Name, IsUrgent: isSnapshot,
+	o := backup.Options{Resource: r.Volume, Node: r.Node, Destination: r.destination(r.Volume), Retention: r.Retention, AnyDate: true, Snapshot: r.Name, IsUrgent: isSnapshot,
 		Attachments: map[string][]byte{descriptionName: description}, Scratch: volume.Pool}
 	o.OpenView = func(o view.Options) (view.Source, error) {
 		if isCut {
@@ -77,23 +77,23 @@ func (r *run) store(ctx context.Context) error {
 	return err
 }
 
-func stateOf(s model.State) State {
-	return State{Name: s.Name(), Snapshots: s.Snapshots(), Time: s.Time, Bytes: s.Volumes[0].Size, IsDamaged: s.Damage != ""}
+func backupOf(s model.Backup) Backup {
+	return Backup{Name: s.Name(), Snapshots: s.Snapshots(), Time: s.Time, Bytes: s.Volumes[0].Size, IsDamaged: s.Damage != ""}
 }
 
 // find returns nil if the backup location answers, and has no such backup.
-func (r *run) find(ctx context.Context, id, name string) (*State, error) {
-	place := r.place(id)
-	from, failure := place.Open(ctx, name, io.Discard)
+func (r *run) find(ctx context.Context, id, name string) (*Backup, error) {
+	destination := r.destination(id)
+	from, failure := destination.Open(ctx, name, io.Discard)
 	if failure != nil {
-		l, err := place.Look(ctx, io.Discard)
-		if _, missing := model.Choose(l.States, name); err == nil && missing != nil {
+		l, err := destination.ListOrEmpty(ctx, io.Discard)
+		if _, missing := model.Choose(l.Backups, name); err == nil && missing != nil {
 			return nil, nil
 		}
 		return nil, failure
 	}
 	defer from.Close()
-	s := stateOf(from.State())
+	s := backupOf(from.Backup())
 	files, err := from.Attachments()
 	if err == nil {
 		err = descriptions.Decode(descriptionName+" of the backup "+s.Name, files[descriptionName], &s.Description)
@@ -101,24 +101,24 @@ func (r *run) find(ctx context.Context, id, name string) (*State, error) {
 	return &s, err
 }
 
-func (r *run) look(ctx context.Context) error {
+func (r *run) findOne(ctx context.Context) error {
 	s, err := r.find(ctx, r.Volume, r.Name)
 	if s != nil {
-		r.tell(func(o *Outcome) { o.States = []State{*s} })
+		r.tell(func(o *Outcome) { o.Backups = []Backup{*s} })
 	}
 	return err
 }
 
 func (r *run) list(ctx context.Context) error {
-	l, err := r.place(r.Volume).Look(ctx, io.Discard)
-	r.tellStates(l)
+	l, err := r.destination(r.Volume).ListOrEmpty(ctx, io.Discard)
+	r.tellBackups(l)
 	return err
 }
 
-func (r *run) tellStates(l model.Listing) {
+func (r *run) tellBackups(l model.Listing) {
 	r.tell(func(o *Outcome) {
-		for _, s := range l.States {
-			o.States = append(o.States, stateOf(s))
+		for _, s := range l.Backups {
+			o.Backups = append(o.Backups, backupOf(s))
 		}
 	})
 }
@@ -126,42 +126,42 @@ func (r *run) tellStates(l model.Listing) {
 // RepairCommand returns the command that runs the task Repair for a volume.
 func RepairCommand(id string) string { return "urbd-csi repair " + id }
 
-func (r *run) mend(ctx context.Context) error {
-	out, err := r.place(r.Volume).Do(ctx, model.Order{Task: model.Repair}, nil, io.Discard)
-	r.tellStates(out.Listing)
+func (r *run) repair(ctx context.Context) error {
+	out, err := r.destination(r.Volume).Do(ctx, model.Operation{Task: model.Repair}, nil, io.Discard)
+	r.tellBackups(out.Listing)
 	return err
 }
 
-func (r *run) hold(ctx context.Context) error {
-	keeper := volume.Handle{Volume: r.Volume, Name: r.Name}.Keeper()
-	_, err := r.place(r.Volume).Hold(ctx, r.Name, model.SnapshotHolder(keeper), io.Discard)
+func (r *run) pin(ctx context.Context) error {
+	pinName := volume.Handle{Volume: r.Volume, Name: r.Name}.PinName()
+	_, err := r.destination(r.Volume).Pin(ctx, r.Name, model.SnapshotHolder(pinName), io.Discard)
 	return err
 }
 
-func (r *run) tidy(ctx context.Context) error {
-	place := r.place(r.Volume)
-	l, err := place.List(ctx, io.Discard)
+func (r *run) prune(ctx context.Context) error {
+	destination := r.destination(r.Volume)
+	l, err := destination.List(ctx, io.Discard)
 	if errors.Is(err, model.ErrNoCatalog) { // That ends the deletion only if the rest of the location is there.
 		if _, err = r.repository(registerName).Entries(ctx); errors.Is(err, model.ErrNoCatalog) {
 			return fmt.Errorf("%s has no backups at all. Check the store, and the chart's csi.backup.location", r.Location.Address)
 		}
 		return err
 	}
-	for _, s := range l.States {
+	for _, s := range l.Backups {
 		for _, name := range s.Snapshots() {
 			if err == nil && slices.Contains(r.Release, name) {
-				err = place.Release(ctx, name, model.SnapshotHolder(name), io.Discard)
+				err = destination.Unpin(ctx, name, model.SnapshotHolder(name), io.Discard)
 			}
 		}
 	}
 	if err == nil {
-		_, err = place.Tend(ctx, backup.Care{Keep: r.Keep, Frees: true}, io.Discard)
+		_, err = destination.Maintain(ctx, backup.Maintenance{Retention: r.Retention, FreeSpace: true}, io.Discard)
 	}
 	return err
 }
 
 func (r *run) empty(ctx context.Context) error {
-	isEmpty, err := r.repository(r.Volume).Empty(ctx, func(s model.State) bool {
+	isEmpty, err := r.repository(r.Volume).Empty(ctx, func(s model.Backup) bool {
 		return slices.ContainsFunc(s.Snapshots(), func(name string) bool { return !slices.Contains(r.Release, name) })
 	})
 	r.tell(func(o *Outcome) { o.IsEmpty = isEmpty })
@@ -179,10 +179,10 @@ func (r *run) entries(ctx context.Context) error {
 	return err
 }
 
-func (r *run) enter(ctx context.Context) error {
-	return r.repository(registerName).Enter(ctx, r.Volume)
+func (r *run) register(ctx context.Context) error {
+	return r.repository(registerName).AddEntry(ctx, r.Volume)
 }
 
-func (r *run) strike(ctx context.Context) error {
-	return r.repository(registerName).Strike(ctx, r.Volume)
+func (r *run) unregister(ctx context.Context) error {
+	return r.repository(registerName).RemoveEntry(ctx, r.Volume)
 }

@@ -19,7 +19,7 @@ import (
 // fill writes a backup, or a frozen view of another volume, to a new volume of which this node is Primary. The daemons
 // need not remember an unfinished restore, because no pod gets a volume that is being created.
 func (r *run) fill(ctx context.Context) error {
-	if h, isState := volume.ParseHandle(r.Target.Source); isState {
+	if h, isBackup := volume.ParseHandle(r.Target.Source); isBackup {
 		return r.restore(ctx, h)
 	}
 	frozen, err := view.Open(view.Options{Resource: r.Target.Source, Scratch: volume.Pool, Once: true})
@@ -34,23 +34,23 @@ func (r *run) fill(ctx context.Context) error {
 // restore marks the repository as suspect if the backup is damaged, because each further snapshot would share the
 // damaged data.
 func (r *run) restore(ctx context.Context, h volume.Handle) error {
-	place := r.place(h.Volume)
-	from, err := place.Open(ctx, h.Name, io.Discard)
+	destination := r.destination(h.Volume)
+	from, err := destination.Open(ctx, h.Name, io.Discard)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	if err = r.write(ctx, from, from.State().Volumes[0].Size); !errors.Is(err, model.ErrDamaged) {
+	if err = r.write(ctx, from, from.Backup().Volumes[0].Size); !errors.Is(err, model.ErrDamaged) {
 		return err
 	}
-	if from.State().Damage == "" {
-		_ = place.Suspect(ctx, h.Name, io.Discard) // The credentials may be read-only, and the user hears of the damage in any case.
+	if from.Backup().Damage == "" {
+		_ = destination.MarkSuspect(ctx, h.Name, io.Discard) // The credentials may be read-only, and the user hears of the damage in any case.
 	}
 	return fmt.Errorf("%w. Take another backup, or repair the repository and run '%s'", err, RepairCommand(h.Volume))
 }
 
 // openTimeout is for udev, which has a device open for a moment after its promotion.
-const openPatience = 10 * time.Second
+const openTimeout = 10 * time.Second
 
 func (r *run) write(ctx context.Context, from restore.Source, size int64) error {
 	resource, err := restore.FindResource(r.Target.ID, io.Discard)
@@ -59,7 +59,7 @@ func (r *run) write(ctx context.Context, from restore.Source, size int64) error 
 	}
 	whole := model.Volume{Size: size}
 	targets, err := resource.Open(ctx, []model.Volume{whole})
-	for began := time.Now(); err != nil && time.Since(began) < openPatience && pause.For(ctx, openPatience/50) == nil; {
+	for began := time.Now(); err != nil && time.Since(began) < openTimeout && pause.For(ctx, openTimeout/50) == nil; {
 		targets, err = resource.Open(ctx, []model.Volume{whole})
 	}
 	if err != nil {
@@ -73,7 +73,7 @@ func (r *run) write(ctx context.Context, from restore.Source, size int64) error 
 }
 
 // A blankTarget has zeroes already.
-type blankTarget struct{ restore.Target }
+type blankTarget struct{ restore.VolumeTarget }
 
 func (blankTarget) Zero(_, _ int64) error { return nil }
 

@@ -52,8 +52,8 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 }
 
 func (r *run) do(ctx context.Context) error {
-	do, isKnown := map[Kind]func(context.Context) error{Store: r.store, Fill: r.fill, Look: r.look, List: r.list, Hold: r.hold, Tidy: r.tidy,
-		Empty: r.empty, Mend: r.mend, Entries: r.entries, Enter: r.enter, Strike: r.strike}[r.Kind]
+	do, isKnown := map[Kind]func(context.Context) error{Store: r.store, Fill: r.fill, Find: r.findOne, List: r.list, Pin: r.pin, Prune: r.prune,
+		Empty: r.empty, Repair: r.repair, Entries: r.entries, Register: r.register, Unregister: r.unregister}[r.Kind]
 	if !isKnown {
 		return fmt.Errorf("this agent does not know the task %q. Wait for the end of the upgrade", r.Kind)
 	}

@@ -26,16 +26,16 @@ const (
 	Store Kind = "store" // adds a backup to the repository of Volume, which is the snapshot Name unless that is empty
 	Fill  Kind = "fill"  // gives Target the data of its source
 
-	Look  Kind = "look"  // finds the backup Name, or with "" the newest one
-	List  Kind = "list"  // finds all backups, without their descriptions
-	Hold  Kind = "hold"  // pins the backup Name, as the snapshot that volume.Handle.PinName names
-	Tidy  Kind = "tidy"  // deletes the snapshots in Release, and frees the space of all that the retention policy does not keep
-	Empty Kind = "empty" // removes all backups, unless one is a snapshot whose name is not in Release
-	Mend  Kind = "mend"  // reads all of the repository, clears its mark as suspect if it is intact, and finds all backups
+	Find   Kind = "look"  // finds the backup Name, or with "" the newest one
+	List   Kind = "list"  // finds all backups, without their descriptions
+	Pin    Kind = "hold"  // pins the backup Name, as the snapshot that volume.Handle.PinName names
+	Prune  Kind = "tidy"  // deletes the snapshots in Release, and frees the space of all that the retention policy does not keep
+	Empty  Kind = "empty" // removes all backups, unless one is a snapshot whose name is not in Release
+	Repair Kind = "mend"  // reads all of the repository, clears its mark as suspect if it is intact, and finds all backups
 
-	Entries Kind = "entries" // finds the volumes in the register
-	Enter   Kind = "enter"   // adds Volume to the register
-	Strike  Kind = "strike"  // takes it out
+	Entries    Kind = "entries" // finds the volumes in the register
+	Register   Kind = "enter"   // adds Volume to the register
+	Unregister Kind = "strike"  // takes it out
 )
 
 // A Location is where the repositories are, with what opens them.
@@ -54,14 +54,14 @@ type Task struct {
 	Key      string `json:"key,omitempty"`
 	MayBegin bool   `json:"mayBegin,omitempty"` // The task is begun if the agent knows none with its key.
 
-	Location    Location       `json:"location"`
-	Volume      string         `json:"volume,omitempty"`
-	Name        string         `json:"name,omitempty"`
-	Description *Description   `json:"description,omitempty"`
-	Keep        *model.Keep    `json:"keep,omitempty"` // If it is not nil, it is the repository's retention policy from now on.
-	Release     []string       `json:"release,omitempty"`
-	Target      *volume.Volume `json:"target,omitempty"`
-	IsBlank     bool           `json:"blank,omitempty"` // Nothing has been written to Target yet, so it has zeroes.
+	Location    Location         `json:"location"`
+	Volume      string           `json:"volume,omitempty"`
+	Name        string           `json:"name,omitempty"`
+	Description *Description     `json:"description,omitempty"`
+	Retention   *model.Retention `json:"keep,omitempty"` // If it is not nil, it is the repository's retention policy from now on.
+	Release     []string         `json:"release,omitempty"`
+	Target      *volume.Volume   `json:"target,omitempty"`
+	IsBlank     bool             `json:"blank,omitempty"` // Nothing has been written to Target yet, so it has zeroes.
 
 	Node string `json:"node,omitempty"` // The agent sets it.
 }
@@ -90,13 +90,13 @@ type Outcome struct {
 
 	Repository string `json:"repository,omitempty"` // The ID of the one that Store has added to.
 
-	States  []State  `json:"states,omitempty"`
+	Backups []Backup `json:"states,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`
 	IsEmpty bool     `json:"empty,omitempty"`
 }
 
 // A Backup is a backup or a snapshot in the repository of a volume.
-type State struct {
+type Backup struct {
 	Name      string    `json:"name"`
 	Snapshots []string  `json:"snapshots,omitempty"`
 	Time      time.Time `json:"time"`

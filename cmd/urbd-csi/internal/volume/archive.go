@@ -24,14 +24,14 @@ func (h Handle) String() string { return h.Volume + "@" + h.Name }
 
 var (
 	isSnapshotName = pattern.Lazy(`^(snapshot-[0-9a-f-]{36}|s-[0-9a-f]{32})$`)
-	isStateName    = pattern.Lazy(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]{1,18}$`)
+	isBackupName   = pattern.Lazy(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]{1,18}$`)
 )
 
 // ParseHandle reads what String returns.
 func ParseHandle(text string) (_ Handle, isHandle bool) {
 	id, name, _ := strings.Cut(text, "@")
 	h := Handle{id, name}
-	return h, IsID(id) && (h.IsSnapshot() || isStateName().MatchString(name))
+	return h, IsID(id) && (h.IsSnapshot() || isBackupName().MatchString(name))
 }
 
 // IsSnapshot reports whether the handle names a snapshot, which stays until it is deleted. A backup is subject to the
@@ -40,7 +40,7 @@ func (h Handle) IsSnapshot() bool { return isSnapshotName().MatchString(h.Name) 
 
 // PinName returns the name of the snapshot that keeps the handle's data for Kubernetes. A backup is pinned as a
 // snapshot for as long as a VolumeSnapshotContent has its handle.
-func (h Handle) Keeper() string {
+func (h Handle) PinName() string {
 	if h.IsSnapshot() {
 		return h.Name
 	}
@@ -58,17 +58,17 @@ func SnapshotNameFor(name string) string {
 
 // A Schedule has the period and the retention policy of a volume's backups.
 type Schedule struct {
-	Seconds int64      `json:"seconds"` // The period.
-	Keep    model.Keep `json:"keep"`
-	Since   int64      `json:"since"` // When the volume was asked for, in seconds since 1970.
+	Seconds   int64           `json:"seconds"` // The period.
+	Retention model.Retention `json:"keep"`
+	Since     int64           `json:"since"` // When the volume was asked for, in seconds since 1970.
 }
 
 // Period is the time from the instant of one backup to the beginning of the next.
 func (s *Schedule) Period() time.Duration { return time.Duration(s.Seconds) * time.Second }
 
 // MaxAge is the age from which the newest backup is too old.
-func (s *Schedule) Patience() time.Duration {
-	return (&farcopy.Schedule{Seconds: s.Seconds}).Patience()
+func (s *Schedule) MaxAge() time.Duration {
+	return (&farcopy.Schedule{Seconds: s.Seconds}).MaxAge()
 }
 
 // An Archive is what the controller knows of the repository of one volume. It has a Secret of its own, because it outlasts

@@ -26,7 +26,7 @@ func MinSize(fs string) int64 {
 
 // DiskSize returns the bytes of a disk that has room for exactly size bytes beside its meta data and its checksums.
 func DiskSize(size int64) int64 {
-	disk, err := mdfile.CapacityForSums(md.DefaultShape(md.Internal, uint64(size), slots), unit.SectorsOf(uint64(size)))
+	disk, err := mdfile.CapacityForChecksums(md.DefaultShape(md.Internal, uint64(size), slots), unit.SectorsOf(uint64(size)))
 	if err != nil {
 		panic(err) // There is a layout for all sizes from Grain to MaxSize.
 	}

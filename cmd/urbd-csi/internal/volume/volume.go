@@ -118,7 +118,7 @@ func (v *Volume) Check() error {
 	isNameless := func(m Member) bool { return m.Node == "" || m.Host == "" || !m.Address.IsValid() }
 	_, isRestored := ParseHandle(v.Source)
 	hasWrongSource := v.Source != "" && !isRestored && !v.IsClone()
-	hasWrongBackup := v.Backup != nil && (v.Backup.Seconds <= 0 || v.Backup.Keep.Check() != nil)
+	hasWrongBackup := v.Backup != nil && (v.Backup.Seconds <= 0 || v.Backup.Retention.Check() != nil)
 	if hasWrongSource || hasWrongBackup || !IsID(v.ID) || v.Number < 0 || v.Number >= Numbers || v.Phase.rank() < 0 || v.Size < Grain || v.Size > MaxSize ||
 		v.FS != "" && MinSize(v.FS) == 0 || v.Group != "" && !IsGroup(v.Group) || slices.ContainsFunc(slices.Concat(v.Members, v.Former), isNameless) {
 		return fmt.Errorf("the record of %q has a value that is impossible", v.ID)

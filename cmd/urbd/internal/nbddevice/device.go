@@ -13,7 +13,7 @@ import (
 )
 
 // ReconnectTimeout is how long requests wait for a server that is gone before they fail.
-const Patience = time.Minute
+const ReconnectTimeout = time.Minute
 
 const (
 	dialPause = 100 * time.Millisecond
@@ -30,12 +30,12 @@ const (
 
 // Device is a block device that is connected to a socket.
 type Device struct {
-	socket   string
-	index    uint64 // the N of /dev/nbdN
-	driver   driver
-	patience time.Duration
-	export   export
-	conn     *os.File // The kernel has a reference to this socket too.
+	socket  string
+	index   uint64 // the N of /dev/nbdN
+	driver  driver
+	timeout time.Duration
+	export  export
+	conn    *os.File // The kernel has a reference to this socket too.
 }
 
 // Connect turns device, which is /dev/nbdN, into a block device for the volume that is served at a socket.
@@ -49,7 +49,7 @@ func Connect(socket, device string) (*Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Device{socket: socket, index: index, driver: k, patience: Patience}
+	d := &Device{socket: socket, index: index, driver: k, timeout: ReconnectTimeout}
 	if err := d.connect(); err != nil {
 		return nil, fmt.Errorf("connect %s: %w", device, err)
 	}
@@ -68,10 +68,10 @@ func (d *Device) Tune() error {
 }
 
 func (d *Device) connect() (err error) {
-	if d.conn, d.export, err = d.dial(time.Now().Add(d.patience)); err != nil {
+	if d.conn, d.export, err = d.dial(time.Now().Add(d.timeout)); err != nil {
 		return err
 	}
-	if err := d.driver.connect(int(d.conn.Fd()), d.export, d.patience); err != nil {
+	if err := d.driver.connect(int(d.conn.Fd()), d.export, d.timeout); err != nil {
 		return errors.Join(err, d.conn.Close())
 	}
 	return nil
@@ -142,7 +142,7 @@ func (d *Device) awaitEnd(again int) error {
 // reconnect later: a file system that has seen I/O errors must not go on with data that another node may have changed
 // since.
 func (d *Device) reconnect() (ok bool, err error) {
-	for deadline := time.Now().Add(d.patience); d.driver.wanted(); time.Sleep(dialPause) {
+	for deadline := time.Now().Add(d.timeout); d.driver.wanted(); time.Sleep(dialPause) {
 		conn, _, err := d.dial(deadline)
 		if err == nil {
 			_ = d.conn.Close() // That connection has ended.
@@ -151,7 +151,7 @@ func (d *Device) reconnect() (ok bool, err error) {
 			return err == nil, err
 		}
 		if time.Now().After(deadline) {
-			return false, fmt.Errorf("no connection for %v, so I/O fails; unmount, and run nbd-client -d. The last try: %w", d.patience, err)
+			return false, fmt.Errorf("no connection for %v, so I/O fails; unmount, and run nbd-client -d. The last try: %w", d.timeout, err)
 		}
 	}
 	return false, nil

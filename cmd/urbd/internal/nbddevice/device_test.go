@@ -53,16 +53,16 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func newRig(t *testing.T, patience time.Duration) *rig {
+func newRig(t *testing.T, timeout time.Duration) *rig {
 	dir, err := os.MkdirTemp("/tmp", "nbd") // a socket's path is short
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
 	r := &rig{t: t, path: filepath.Join(dir, "1.sock"), driver: &fakeDriver{offers: make(chan int, 2*offers)},
 		said: make(chan string, 8), ended: make(chan error, 1)}
 	r.serve(volume)
-	d := &Device{socket: r.path, driver: r.driver, patience: Patience}
+	d := &Device{socket: r.path, driver: r.driver, timeout: ReconnectTimeout}
 	must(t, d.connect())
-	d.patience = patience
+	d.timeout = timeout
 	go func() { r.ended <- d.Keep(func(s string) { r.said <- s }) }()
 	return r
 }
@@ -87,7 +87,7 @@ func (r *rig) says(what string) {
 }
 
 func TestConnectsAgain(t *testing.T) {
-	r := newRig(t, Patience)
+	r := newRig(t, ReconnectTimeout)
 	if e := r.driver.made; e.name != "r0/0" || e.size != volume.Size || e.block != volume.Block || e.flags == 0 {
 		t.Errorf("the device is %+v", e)
 	}
@@ -110,7 +110,7 @@ func TestConnectsAgain(t *testing.T) {
 }
 
 func TestDisconnectedWithoutServer(t *testing.T) {
-	r := newRig(t, Patience)
+	r := newRig(t, ReconnectTimeout)
 	r.server.Stop()
 	r.says("lost")
 	r.driver.gone.Store(true)
@@ -124,7 +124,7 @@ func TestOtherVolume(t *testing.T) {
 		"has 4096 bytes":      func(e *nbd.Export) { e.Size = 4096 },
 		"blocks of 8192":      func(e *nbd.Export) { e.Block = 8192 },
 	} {
-		r := newRig(t, Patience)
+		r := newRig(t, ReconnectTimeout)
 		r.driver.gone.Store(true)
 		r.server.Stop()
 		must(t, <-r.ended)
@@ -132,7 +132,7 @@ func TestOtherVolume(t *testing.T) {
 		change(&other)
 		r.serve(other)
 		d := &Device{socket: r.path, export: r.driver.made}
-		if _, _, err := d.dial(time.Now().Add(Patience)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := d.dial(time.Now().Add(ReconnectTimeout)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

@@ -31,7 +31,7 @@ const (
 // driver is the kernel's NBD client for one device. Tests have a fake.
 type driver interface {
 	// connect creates the device. While the device has no connection, its requests wait for the timeout.
-	connect(fd int, e export, patience time.Duration) error
+	connect(fd int, e export, timeout time.Duration) error
 	// offer gives the device a new connection, which the kernel takes only if it knows that the old one is lost.
 	offer(fd int) error
 	// wanted reports whether the device is still the one that connect has created, and nobody has disconnected it.
@@ -72,10 +72,10 @@ func sockets(fd int) *nl.RtAttr {
 }
 
 // connect sets no timeout for requests: they wait for as long as I/O is suspended.
-func (k *kernel) connect(fd int, e export, patience time.Duration) error {
+func (k *kernel) connect(fd int, e export, timeout time.Duration) error {
 	number := func(attr int, n uint64) *nl.RtAttr { return nl.NewRtAttr(attr, nl.Uint64Attr(n)) }
 	err := k.command(cmdConnect, number(attrSize, e.size), number(attrBlockSize, uint64(e.block)),
-		number(attrServerFlags, uint64(e.flags)), number(attrDeadConnTimeout, uint64(patience/time.Second)), sockets(fd))
+		number(attrServerFlags, uint64(e.flags)), number(attrDeadConnTimeout, uint64(timeout/time.Second)), sockets(fd))
 	switch {
 	case errors.Is(err, unix.EBUSY):
 		return fmt.Errorf("%w: take another device, or free this one with nbd-client -d", err)

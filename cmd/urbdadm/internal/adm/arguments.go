@@ -70,7 +70,7 @@ func (a *app) areConfigured(cmd *command, args []string) bool {
 
 // checkHealthArguments checks the arguments of health, may-stop and doctor that those commands would ignore: a volume,
 // a connection, and whatever stands beside "all". The commands themselves explain a resource that they do not find.
-func (a *app) checkJudged(cmd *command) bool {
+func (a *app) checkHealthArguments(cmd *command) bool {
 	besideAll := slices.Contains(a.opts.targets, "all")
 	ignored := slices.DeleteFunc(slices.Clone(a.opts.targets), func(arg string) bool { return arg == "all" || !besideAll && verb.ResourceOf(arg) == arg })
 	if len(ignored) == 0 || a.loadIfConfigured() != nil || a.conf == nil {
@@ -86,7 +86,7 @@ func (a *app) checkOwnWords(cmd *command) int {
 	switch {
 	case cmd.usage == "" && len(a.opts.targets) > 0:
 		return a.usageError(failure("%s takes no arguments: leave '%s' out", cmd.name, a.opts.targets[0]), cmd.name)
-	case cmd.usage == verb.JudgedResources && !a.checkJudged(cmd):
+	case cmd.usage == verb.CheckedResources && !a.checkHealthArguments(cmd):
 		a.advise(verb.NothingDone)
 		return verb.ExitNotKnown
 	}

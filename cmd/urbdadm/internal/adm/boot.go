@@ -11,12 +11,12 @@ import (
 )
 
 // bootTimeout is longer than the two minutes for which systemd waits for the network.
-const bootPatience = 5 * time.Minute
+const bootTimeout = 5 * time.Minute
 
 // awaitUnit has wait-connect and wait-sync wait until systemd has brought the resource up. Before that the daemon lacks
 // the resource, or has it without the connections that are to be waited for.
 func (a *app) awaitUnit(c *call) {
-	unit, limit := "urbd@"+c.res+".service", bootPatience
+	unit, limit := "urbd@"+c.res+".service", bootTimeout
 	if group, _ := os.ReadFile("/proc/self/cgroup"); strings.Contains(string(group), "/"+unit) {
 		return // The unit would wait for itself.
 	}

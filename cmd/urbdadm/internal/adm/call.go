@@ -17,25 +17,25 @@ const (
 )
 
 // timeoutClass says which of the timeouts applies to a call. See config.Global.CmdTimeout.
-type patience uint8
+type timeoutClass uint8
 
 const (
-	short   patience = iota // questions
-	medium                  // changes
-	long                    // changes that wait for I/O or for a peer
-	forever                 // calls that wait on purpose, or ask the user
+	short   timeoutClass = iota // questions
+	medium                      // changes
+	long                        // changes that wait for I/O or for a peer
+	forever                     // calls that wait on purpose, or ask the user
 )
 
 // call is one run of a lower tool.
 type call struct {
-	tool     tool
-	args     []string
-	volume   *config.Volume // The volume whose meta data the call is about. Their format, in args, is found when the call is run.
-	res      string         // resource it is about
-	name     string         // command it belongs to, in messages
-	patience patience
-	env      []string          // in addition to our own
-	path     [2]config.Address // The local and the remote end, in a call about a path.
+	tool         tool
+	args         []string
+	volume       *config.Volume // The volume whose meta data the call is about. Their format, in args, is found when the call is run.
+	res          string         // resource it is about
+	name         string         // command it belongs to, in messages
+	timeoutClass timeoutClass
+	env          []string          // in addition to our own
+	path         [2]config.Address // The local and the remote end, in a call about a path.
 
 	said  *bytes.Buffer // What a call with orElse has printed as errors.
 	begun bool          // runStages has come to it.
@@ -51,14 +51,14 @@ type call struct {
 
 // setup is a call of urbdsetup.
 func setup(res, name string, args ...string) *call {
-	return &call{tool: toolSetup, name: name, res: res, patience: patienceOf(name), args: append([]string{name}, args...)}
+	return &call{tool: toolSetup, name: name, res: res, timeoutClass: timeoutClassOf(name), args: append([]string{name}, args...)}
 }
 
 // meta is a call of urbdmeta on a volume. Arguments before the command, such as
 // --node-id, go into before.
 func meta(res string, v *config.Volume, before []string, name string, args ...string) *call {
 	all := append([]string{itoa(v.Minor), newFormat(), v.MetaDevice(), metaIndex(v, true)}, before...)
-	c := &call{tool: toolMeta, name: name, res: res, patience: forever, args: append(append(all, name), args...)}
+	c := &call{tool: toolMeta, name: name, res: res, timeoutClass: forever, args: append(append(all, name), args...)}
 	if name != "create-md" { // create-md may convert the format, so it names the new one.
 		c.volume = v
 	}
@@ -79,7 +79,7 @@ func metaIndex(v *config.Volume, forMeta bool) string {
 	}
 }
 
-func patienceOf(name string) patience {
+func timeoutClassOf(name string) timeoutClass {
 	switch name {
 	case "role", "peer-role", "cstate", "dstate", "get-gi", "show-gi", "show", "check-resize":
 		return short

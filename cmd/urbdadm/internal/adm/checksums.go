@@ -21,7 +21,7 @@ func (a *app) nameForMeta(c *call) []string {
 
 // offerChecksums runs before a call that may find new room on a disk, so that the checksums get that room before the
 // volume does. The daemon also zeroes new room from then on.
-func (a *app) offerSums(ctx context.Context, c *call) {
+func (a *app) offerChecksums(ctx context.Context, c *call) {
 	if a.underDRBDName() || c.tool != toolSetup || c.name != "attach" && c.name != "resize" {
 		return
 	}

@@ -411,7 +411,7 @@ func (a *app) resizeTo(t target, v *config.Volume) []*call {
 	}
 	resize := setup(t.res.Name, "resize", append([]string{itoa(v.Minor)}, a.override(size)...)...)
 	if !a.underDRBDName() {
-		resize.patience = forever // The zeroes may take hours.
+		resize.timeoutClass = forever // The zeroes may take hours.
 	}
 	return []*call{resize, setup(t.res.Name, "check-resize", itoa(v.Minor)).tolerant()}
 }

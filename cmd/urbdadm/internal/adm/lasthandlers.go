@@ -142,7 +142,7 @@ func (a *app) lastHandlers(name, resource string) (*lasthandlers.Note, error) {
 // that reason.
 func (a *app) putsResyncOff(resource string) bool {
 	volume, err := strconv.Atoi(os.Getenv("DRBD_VOLUME"))
-	if err != nil || a.opts.dryRun || !splitbrain.Holds(runDir, resource, volume) {
+	if err != nil || a.opts.dryRun || !splitbrain.BlocksResync(runDir, resource, volume) {
 		return false
 	}
 	fmt.Fprintln(a.stderr, "The resync is put off: 'urbdadm split-brain --keep' first saves the blocks that it will overwrite.")

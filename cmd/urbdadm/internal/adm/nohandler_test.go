@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // A handler that still runs when its resource is destroyed, or has been taken down, leaves no note behind.
@@ -87,7 +87,7 @@ func TestNoteOfAbsentHandler(t *testing.T) {
 		if got := nohandler.Holds(runDir, "r1", "before-resync-target"); got != (c.changed == "") {
 			t.Errorf("%+v: the note holds for a handler that was never configured: %v", c, got)
 		}
-		write(kept.RepairLock.Path(runDir, "r1"), "")
+		write(statefile.RepairLock.Path(runDir, "r1"), "")
 		if nohandler.Holds(runDir, "r1", "before-resync-target") {
 			t.Errorf("%+v: urbdadm is skipped while a split brain is repaired", c)
 		}

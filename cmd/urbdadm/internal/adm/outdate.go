@@ -23,7 +23,7 @@ func (a *app) outdate(t target) []*call {
 	for _, v := range t.disks() {
 		args := append([]string{itoa(v.Minor)}, a.passOn()...)
 		c := setup(t.res.Name, "outdate", args...).or(meta(t.res.Name, v, nil, "outdate")).unless(exitNoUpToDate)
-		c.bothFailed = func(online, offline int) int { return a.judgeOutdate(t.res.Name, v.Minor, online, offline) }
+		c.bothFailed = func(online, offline int) int { return a.outdateExitCode(t.res.Name, v.Minor, online, offline) }
 		out = append(out, c)
 	}
 	return out
@@ -31,7 +31,7 @@ func (a *app) outdate(t target) []*call {
 
 // outdateExitCode returns the exit code for a disk that neither the daemon (online) nor urbdmeta (offline) has
 // outdated.
-func (a *app) judgeOutdate(resource string, minor, online, offline int) int {
+func (a *app) outdateExitCode(resource string, minor, online, offline int) int {
 	if online != exitBelowOutdated {
 		return offline
 	}

@@ -30,7 +30,7 @@ type plan struct {
 func queueUp(a *app, t target, s *stages) error {
 	p := &plan{a: a, t: t}
 	if !a.opts.dryRun {
-		if err := p.look(); err != nil {
+		if err := p.loadRunning(); err != nil {
 			return err
 		}
 	}
@@ -59,7 +59,7 @@ func queueAdjust(a *app, t target, s *stages) error {
 // planAdjust returns a plan that has not been checked yet.
 func (a *app) planAdjust(t target) (p *plan, err error) {
 	p = &plan{a: a, t: t}
-	if err := p.look(); err != nil {
+	if err := p.loadRunning(); err != nil {
 		return nil, err
 	}
 	if p.before == nil {
@@ -70,7 +70,7 @@ func (a *app) planAdjust(t target) (p *plan, err error) {
 }
 
 // loadRunning asks the daemon for the running configuration.
-func (p *plan) look() error {
+func (p *plan) loadRunning() error {
 	text, answered, err := p.a.showOutput(p.t.res.Name)
 	if err == nil {
 		p.before, err = p.a.parseRunning(p.t.res.Name, text)

@@ -61,7 +61,7 @@ type peerVolumeSnapshot struct {
 func (a *app) snapshotOf(name string) *snapshot {
 	var out bytes.Buffer
 	c := setup(name, "status", name, "--json")
-	c.patience, c.orElse = short, []*call{{}}
+	c.timeoutClass, c.orElse = short, []*call{{}}
 	var all []snapshot
 	if a.child(c, &out) != 0 || jsonform.Unmarshal(out.Bytes(), &all) != nil || len(all) != 1 {
 		return &snapshot{}
@@ -110,7 +110,7 @@ func (p *plan) removes(id int) bool { return p.onPeer("del-peer", id) && !p.onPe
 
 // absentSets returns the sets of peers that the plan has away at the same time. Connections that are interrupted take
 // turns, and the peers that are removed go last.
-func (p *plan) moments() (all [][]int) {
+func (p *plan) absentSets() (all [][]int) {
 	var removed []int
 	for _, c := range p.snapshot().Connections {
 		switch {
@@ -146,7 +146,7 @@ func (p *plan) checkCopies() error {
 			}
 			continue
 		}
-		for _, away := range p.moments() {
+		for _, away := range p.absentSets() {
 			if p.renumbers {
 				away = nil // The peers stay connected to each other.
 			}
@@ -198,7 +198,7 @@ func (p *plan) checkQuorum() error {
 		}
 		// If the forecast finds no quorum now, there is nothing to lose, or the daemon knows more than its status tells.
 		foresees := d.Quorum && forecast.KeepsQuorum(p.votes(d, nil, false), neededNow, redundancyNow)
-		for _, away := range p.moments() {
+		for _, away := range p.absentSets() {
 			loses := foresees && !forecast.KeepsQuorum(p.votes(d, away, p.onMinor("detach", d.Minor)), needed, redundancy)
 			if s.Role != "Primary" && slices.Contains(away, primary.ID) && primary.volume(d.Volume).QuorumWithoutUs != "" {
 				loses = primary.volume(d.Volume).QuorumWithoutUs == genl.QuorumLost // It may reach other nodes than we do.
@@ -235,7 +235,7 @@ func (p *plan) lacksCopiesBesideNewcomers(d deviceSnapshot, away []int, redundan
 		if slices.Contains(away, c.ID) && p.removes(c.ID) && c.serves(d.Volume) {
 			anyLeaves = true
 			if p.onPeer("forget-peer", c.ID) { // votes has left this peer out.
-				all = append(all, forecast.Excused)
+				all = append(all, forecast.Excluded)
 			}
 		}
 	}
@@ -266,14 +266,14 @@ func (p *plan) votes(d deviceSnapshot, away []int, detached bool) []forecast.Nod
 		}
 		disk := c.volume(d.Volume).Disk
 		sentAway := isPrimary && c.connected() && slices.Contains(away, c.ID)
-		excused := sentAway || disk == "Outdated" && !c.volume(d.Volume).StillCounts || !isPrimary && p.farEndChanges(c.ID)
+		excluded := sentAway || disk == "Outdated" && !c.volume(d.Volume).StillCounts || !isPrimary && p.farEndChanges(c.ID)
 		client := !keepsBitmap(peerDeviceOf(p.before.connection(c.ID), d.Volume)) && disk != "UpToDate"
-		all = append(all, voteOf(client, c.connected() && !sentAway, excused, disk))
+		all = append(all, voteOf(client, c.connected() && !sentAway, excluded, disk))
 	}
 	return all
 }
 
-func voteOf(client, there, excused bool, disk string) forecast.Node {
+func voteOf(client, there, excluded bool, disk string) forecast.Node {
 	switch {
 	case client && there:
 		return forecast.Client
@@ -283,8 +283,8 @@ func voteOf(client, there, excused bool, disk string) forecast.Node {
 		return forecast.UpToDate
 	case there:
 		return forecast.Present
-	case excused:
-		return forecast.Excused
+	case excluded:
+		return forecast.Excluded
 	}
 	return forecast.Lost
 }

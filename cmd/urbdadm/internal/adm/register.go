@@ -8,7 +8,7 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/folders"
-	"github.com/urbd/urbd/internal/kept"
+	"github.com/urbd/urbd/internal/statefile"
 )
 
 // runDir holds run-time state: among it, links that say which configuration file
@@ -19,9 +19,9 @@ var runDir = folders.Run
 // handlers are told of it: minor-N.
 func linkOf(name string) string {
 	if minor, is := strings.CutPrefix(name, "minor-"); is {
-		return kept.MinorLink.Path(runDir, minor)
+		return statefile.MinorLink.Path(runDir, minor)
 	}
-	return kept.ConfigLink.Path(runDir, name)
+	return statefile.ConfigLink.Path(runDir, name)
 }
 
 // register remembers the configuration file of resources that are brought up, so

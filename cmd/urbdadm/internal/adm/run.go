@@ -26,13 +26,13 @@ const (
 )
 
 // defaultTimeouts are how long calls may take, in seconds, unless the global section says otherwise.
-var defaultPatience = [...]int{short: 5, medium: 121, long: 600}
+var defaultTimeouts = [...]int{short: 5, medium: 121, long: 600}
 
-func (a *app) timeout(p patience) time.Duration {
+func (a *app) timeout(p timeoutClass) time.Duration {
 	if p == forever {
 		return 0
 	}
-	seconds := defaultPatience[p]
+	seconds := defaultTimeouts[p]
 	if a.conf != nil { // Some commands run without a configuration.
 		if g := a.conf.Tree.Global; g != nil && g.CmdTimeout[p] >= 0 {
 			seconds = g.CmdTimeout[p]
@@ -135,7 +135,7 @@ func (a *app) exec(c *call) int { return a.child(c, a.stdout) }
 // code, 20 if there is none.
 func (a *app) child(c *call, out io.Writer) int {
 	ctx, cancel := context.Background(), context.CancelFunc(func() {})
-	limit := a.timeout(c.patience)
+	limit := a.timeout(c.timeoutClass)
 	if limit > 0 {
 		ctx, cancel = context.WithTimeout(ctx, limit)
 	}
@@ -152,7 +152,7 @@ func (a *app) child(c *call, out io.Writer) int {
 		env = append(env, "URBD_OPTIONS_CHECKED=1") // We have warned of options without effect already.
 	}
 	env = slices.Concat(env, a.volumeOf(c), a.nameForMeta(c))
-	a.offerSums(ctx, c)
+	a.offerChecksums(ctx, c)
 	errs := a.stderr
 	switch {
 	case len(c.orElse) > 0: // The failure is news only if the other way fails too.
@@ -377,7 +377,7 @@ func handlerCall(name, resource, program string, env []string) *call {
 		_, given := os.LookupEnv(variable)
 		return given
 	})
-	return &call{tool: toolShell, name: name, res: resource, patience: forever, args: []string{program}, env: env}
+	return &call{tool: toolShell, name: name, res: resource, timeoutClass: forever, args: []string{program}, env: env}
 }
 
 // configuredEnv describes t to a handler.

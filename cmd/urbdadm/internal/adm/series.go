@@ -19,7 +19,7 @@ func (a *app) server(c *call, path string) *series.Tool {
 	switch {
 	case !a.many:
 		return nil
-	case c.tool == toolSetup && c.patience != forever && a.opts.setup == "":
+	case c.tool == toolSetup && c.timeoutClass != forever && a.opts.setup == "":
 	case c.tool == toolMeta && c.ignore && a.opts.meta == "":
 	default:
 		return nil

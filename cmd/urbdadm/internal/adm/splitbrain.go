@@ -20,16 +20,16 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/machine"
-	"github.com/urbd/urbd/internal/kept"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/splitbrain"
+	"github.com/urbd/urbd/internal/statefile"
 	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/replication/md"
 )
 
-var savedBlocksDir = kept.SplitBrain.Folder(folders.VarLib)
+var savedBlocksDir = statefile.SplitBrain.Folder(folders.VarLib)
 
 const (
 
@@ -277,7 +277,7 @@ func (a *app) buildImage(blocks, image string) error {
 	if saved.Digest == "" && base == "" && !a.has("force") {
 		return splitbrain.RefuseInexact(blocks + " has no checksum of the volume, so nothing shows whether that has been written since the repair")
 	}
-	if f, fits := kept.SplitBrain.Parse(blocks); fits { // The name of the file has followed a rename, and its header has not.
+	if f, fits := statefile.SplitBrain.Parse(blocks); fits { // The name of the file has followed a rename, and its header has not.
 		saved.Resource = f.Resource
 	}
 	if base == "" {
@@ -296,8 +296,8 @@ func (a *app) buildImage(blocks, image string) error {
 		return failure("no image was built: %w", err)
 	}
 	verb.NoteCopy(a.stderr, saved.Resource, image)
-	if len(built.Rotten) > 0 {
-		fmt.Fprintf(a.stdout, "The image has damaged blocks: on %s, %v.\n", base, built.Rotten)
+	if len(built.CorruptBlocks) > 0 {
+		fmt.Fprintf(a.stdout, "The image has damaged blocks: on %s, %v.\n", base, built.CorruptBlocks)
 	}
 	when := prose.DateWithZone(saved.Saved.Unix())
 	what := fmt.Sprintf("%s is volume %d of %s as %s had it at %s", image, saved.Volume, saved.Resource, saved.Node, when)

@@ -70,7 +70,7 @@ func (a *app) wayBack(name string, before *running) ([]*call, error) {
 }
 
 // lockTimeout is how long up and adjust wait for another run that works on the same resource.
-const lockPatience = 10 * time.Second
+const lockTimeout = 10 * time.Second
 
 // lockResources keeps other runs of up and adjust away from the targets, so that neither undoes the
 // work of the other. It returns the names of those that it could lock; the command goes on with the
@@ -84,7 +84,7 @@ func (a *app) lockResources(targets []target) (locked map[string]bool, unlock fu
 	if err != nil {
 		return locked, func() {}
 	}
-	end := time.Now().Add(lockPatience)
+	end := time.Now().Add(lockTimeout)
 	for _, t := range targets {
 		lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: int64(crc32.ChecksumIEEE([]byte(t.res.Name))), Len: 1}
 		err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock)

@@ -137,10 +137,10 @@ func (a *app) reportVerify(r *control.Resource, c *call) (code int) {
 	switch f := &p.Facts; {
 	case f.VerifyFound != 0:
 		code, text = exitVerifyDiffers, prose.Sectors(f.VerifyFound)+" differ."
-		if !f.VerifyIsThrough || f.VerifySkipped != 0 {
+		if !f.VerifyIsComplete || f.VerifySkipped != 0 {
 			text += " Not all blocks were compared."
 		}
-	case !f.VerifyIsThrough:
+	case !f.VerifyIsComplete:
 		code, text = exitVerifyIncomplete, "The verify was cut short."
 	case f.VerifySkipped != 0:
 		code, text = exitVerifyIncomplete, prose.Sectors(f.VerifySkipped)+" were skipped, because they could not be read or were being written. The rest is equal."

@@ -12,7 +12,7 @@ import (
 
 // Create writes fresh meta data, as create-md does, on a device that nobody
 // has open.
-func Create(p bind.Place, v md.Version, shape md.Shape) error {
+func Create(p bind.Location, v md.Version, shape md.Shape) error {
 	path := p.Meta
 	if path == "" {
 		path = p.Data
@@ -24,7 +24,7 @@ func Create(p bind.Place, v md.Version, shape md.Shape) error {
 	shape.Placement, shape.Capacity = p.Placement, uint64(f.Size())
 	sb, err := md.New(v, shape)
 	if err == nil {
-		_, err = mdfile.Create(mdfile.Place{Device: f, Placement: p.Placement, Capacity: shape.Capacity}, sb)
+		_, err = mdfile.Create(mdfile.Location{Device: f, Placement: p.Placement, Capacity: shape.Capacity}, sb)
 	}
 	return errors.Join(err, f.Close())
 }

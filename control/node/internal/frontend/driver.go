@@ -38,14 +38,14 @@ type Driver interface {
 	// called. It returns a ublk.BusyError if the device is in use, and a ublk.UnwrittenError if data could
 	// not be written. It gives up when ctx ends, or with ErrStalled if nothing was written for as long as
 	// patience. After an error the device is as it was.
-	Claim(ctx context.Context, id int, patience time.Duration) (release func() error, err error)
+	Claim(ctx context.Context, id int, timeout time.Duration) (release func() error, err error)
 	// WriteOut writes out the page cache as Claim does, but also while the device is in use.
-	WriteOut(ctx context.Context, id int, patience time.Duration) error
+	WriteOut(ctx context.Context, id int, timeout time.Duration) error
 	// Unused returns nil only if the kernel says that nobody has a block device open. It waits a
 	// moment for users to leave.
 	Unused(ctx context.Context, id int) error
 	// Idle calls Unused and then WriteOut.
-	Idle(ctx context.Context, id int, patience time.Duration) error
+	Idle(ctx context.Context, id int, timeout time.Duration) error
 	// Uses says how devices are used, as far as that is known without waiting for the kernel.
 	Uses(ids []int) map[int]ublk.Use
 	// KnownUsers returns the users of a device that are known without a search. For a socket those are the clients that have

@@ -25,8 +25,8 @@ type Freezer struct {
 //
 // The Freezer is nil only if no helper was started. Otherwise the caller has to call Thaw, even after
 // an error, because the helper may still succeed.
-func Freeze(ctx context.Context, self string, id int, patience time.Duration) (*Freezer, error) {
-	ctx, cancel := WhileWritten(ctx, patience, func() (uint64, error) { return ublk.Written(id) })
+func Freeze(ctx context.Context, self string, id int, timeout time.Duration) (*Freezer, error) {
+	ctx, cancel := WhileWritten(ctx, timeout, func() (uint64, error) { return ublk.Written(id) })
 	defer cancel()
 	helper := exec.Command(self, "freeze-disk", ublk.BlockPath(id))
 	helper.Stderr = os.Stderr

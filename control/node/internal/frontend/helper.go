@@ -22,8 +22,8 @@ func (k *kernel) helperCommand(args ...string) *exec.Cmd {
 }
 
 // runHelper runs a helper process to its end. It is for the commands that do not keep the device claimed.
-func (k *kernel) runHelper(ctx context.Context, command string, id int, patience time.Duration) error {
-	release, err := k.startHelper(ctx, command, id, patience)
+func (k *kernel) runHelper(ctx context.Context, command string, id int, timeout time.Duration) error {
+	release, err := k.startHelper(ctx, command, id, timeout)
 	if err != nil {
 		return err
 	}
@@ -32,11 +32,11 @@ func (k *kernel) runHelper(ctx context.Context, command string, id int, patience
 
 // startHelper starts a helper process that opens a device, and so may have to write out its page cache.
 // The helper keeps the device until release is called.
-func (k *kernel) startHelper(ctx context.Context, command string, id int, patience time.Duration) (release func() error, err error) {
-	ctx, cancel := WhileWritten(ctx, patience, func() (uint64, error) { return ublk.Written(id) })
+func (k *kernel) startHelper(ctx context.Context, command string, id int, timeout time.Duration) (release func() error, err error) {
+	ctx, cancel := WhileWritten(ctx, timeout, func() (uint64, error) { return ublk.Written(id) })
 	defer cancel()
 	path := ublk.BlockPath(id)
-	inquiryEnded, done := k.users.Helping(id)
+	inquiryEnded, done := k.users.BeginHelper(id)
 	if command == lockDisk { // This helper would mistake the marker page of an inquiry for a user's page.
 		select {
 		case <-inquiryEnded:
@@ -60,10 +60,10 @@ var ErrStalled = errors.New("nothing was written")
 
 // WhileWritten returns a context that ends with ErrStalled when the result of written has not changed for
 // as long as patience.
-func WhileWritten(ctx context.Context, patience time.Duration, written func() (uint64, error)) (context.Context, context.CancelFunc) {
+func WhileWritten(ctx context.Context, timeout time.Duration, written func() (uint64, error)) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		t := time.NewTicker(patience / 20) // The kernel has no event for this.
+		t := time.NewTicker(timeout / 20) // The kernel has no event for this.
 		defer t.Stop()
 		was, since := uint64(0), time.Now()
 		for {
@@ -74,7 +74,7 @@ func WhileWritten(ctx context.Context, patience time.Duration, written func() (u
 			}
 			if n, err := written(); err == nil && n != was {
 				was, since = n, time.Now()
-			} else if time.Since(since) >= patience {
+			} else if time.Since(since) >= timeout {
 				cancel(ErrStalled)
 				return
 			}

@@ -16,11 +16,11 @@ func (k *kernel) Uses(ids []int) map[int]ublk.Use { return k.users.Uses(ids) }
 
 func (k *kernel) KnownUsers(id int) []ublk.Holder { return k.users.KnownUsers(id) }
 
-// searchPatience is how long the search for the users of a device may take.
-const searchPatience = 10 * time.Second
+// searchTimeout is how long the search for the users of a device may take.
+const searchTimeout = 10 * time.Second
 
 func (k *kernel) FindUsers(ctx context.Context, id int) ([]ublk.Holder, error) {
-	err := k.runHelper(ctx, "search-disk", id, searchPatience)
+	err := k.runHelper(ctx, "search-disk", id, searchTimeout)
 	busy, ok := errors.AsType[*ublk.BusyError](err)
 	if !ok {
 		return nil, err
@@ -33,27 +33,27 @@ func (k *kernel) FindUsers(ctx context.Context, id int) ([]ublk.Holder, error) {
 
 func (k *kernel) Unused(ctx context.Context, id int) error { return k.users.Unused(ctx, id) }
 
-func (k *kernel) Idle(ctx context.Context, id int, patience time.Duration) error {
+func (k *kernel) Idle(ctx context.Context, id int, timeout time.Duration) error {
 	if err := k.Unused(ctx, id); err != nil {
 		return err
 	}
-	return k.WriteOut(ctx, id, patience) // Nothing is left to write, but there may be an error that nobody was told of.
+	return k.WriteOut(ctx, id, timeout) // Nothing is left to write, but there may be an error that nobody was told of.
 }
 
-func (k *kernel) WriteOut(ctx context.Context, id int, patience time.Duration) error {
-	return k.runHelper(ctx, "write-disk", id, patience)
+func (k *kernel) WriteOut(ctx context.Context, id int, timeout time.Duration) error {
+	return k.runHelper(ctx, "write-disk", id, timeout)
 }
 
-func (k *kernel) Claim(ctx context.Context, id int, patience time.Duration) (func() error, error) {
+func (k *kernel) Claim(ctx context.Context, id int, timeout time.Duration) (func() error, error) {
 	for tries := 1; ; tries++ {
-		if err := k.unusedOrNameUsers(ctx, id, patience); errors.Is(err, openers.ErrNotServed) {
+		if err := k.unusedOrNameUsers(ctx, id, timeout); errors.Is(err, openers.ErrNotServed) {
 			// The kernel cannot be asked about a device that is not served. This helper searches /proc
 			// instead, which is better than never releasing the device.
-			return k.startHelper(ctx, "claim-disk", id, patience)
+			return k.startHelper(ctx, "claim-disk", id, timeout)
 		} else if err != nil {
 			return nil, err
 		}
-		release, err := k.startHelper(ctx, lockDisk, id, patience)
+		release, err := k.startHelper(ctx, lockDisk, id, timeout)
 		if err == nil {
 			late := k.users.KnownUsers(id)
 			if len(late) == 0 {
@@ -79,13 +79,13 @@ const claimTries = 4
 //
 // A user without a name may also be a program that has ended, and whose last close is still writing out
 // the page cache. So a helper waits for that, and then searches /proc for names.
-func (k *kernel) unusedOrNameUsers(ctx context.Context, id int, patience time.Duration) error {
+func (k *kernel) unusedOrNameUsers(ctx context.Context, id int, timeout time.Duration) error {
 	err := k.Unused(ctx, id)
 	busy, isBusy := errors.AsType[*ublk.BusyError](err)
 	if err == nil || errors.Is(err, openers.ErrNotServed) || isBusy && busy.Holders[0] != openers.Unnamed {
 		return err
 	}
-	if err := k.runHelper(ctx, "idle-disk", id, patience); err != nil {
+	if err := k.runHelper(ctx, "idle-disk", id, timeout); err != nil {
 		return err
 	}
 	return k.Unused(ctx, id)

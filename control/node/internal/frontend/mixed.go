@@ -94,12 +94,12 @@ func (m *mixed) Open(ctx context.Context, info *uapi.DevInfo) (engine.OpenQueue,
 
 func (m *mixed) WentLive(id int) (major, minor uint32, err error) { return m.driverOf(id).WentLive(id) }
 
-func (m *mixed) Claim(ctx context.Context, id int, patience time.Duration) (func() error, error) {
-	return m.driverOf(id).Claim(ctx, id, patience)
+func (m *mixed) Claim(ctx context.Context, id int, timeout time.Duration) (func() error, error) {
+	return m.driverOf(id).Claim(ctx, id, timeout)
 }
 
-func (m *mixed) WriteOut(ctx context.Context, id int, patience time.Duration) error {
-	return m.driverOf(id).WriteOut(ctx, id, patience)
+func (m *mixed) WriteOut(ctx context.Context, id int, timeout time.Duration) error {
+	return m.driverOf(id).WriteOut(ctx, id, timeout)
 }
 
 func (m *mixed) Close() error { return errors.Join(m.sockets.Close(), m.kernel.Close()) }
@@ -112,8 +112,8 @@ func (m *mixed) FindUsers(ctx context.Context, id int) ([]ublk.Holder, error) {
 	return m.driverOf(id).FindUsers(ctx, id)
 }
 
-func (m *mixed) Idle(ctx context.Context, id int, patience time.Duration) error {
-	return m.driverOf(id).Idle(ctx, id, patience)
+func (m *mixed) Idle(ctx context.Context, id int, timeout time.Duration) error {
+	return m.driverOf(id).Idle(ctx, id, timeout)
 }
 
 func (m *mixed) SetReadOnly(ctx context.Context, id int, readOnly bool) error {

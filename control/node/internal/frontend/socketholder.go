@@ -18,29 +18,29 @@ import (
 // fields must not change.
 type leftDevice struct {
 	Info   uapi.DevInfo
-	Server *nbd.Legacy
+	Server *nbd.HandoverState
 }
 
-func (s *Sockets) keeperSocket() string { return filepath.Join(s.dir, "keeper") }
+func (s *Sockets) holderSocket() string { return filepath.Join(s.dir, "keeper") }
 
 // batchHolderSocket is the socket of the holder for one batch of an upgrade. If the successor fails before it takes
 // that batch, its sockets wait there beside the rest.
-func (s *Sockets) turnKeeperSocket() string { return filepath.Join(s.dir, "turn-keeper") }
+func (s *Sockets) batchHolderSocket() string { return filepath.Join(s.dir, "turn-keeper") }
 
-// LeaveTurn leaves some devices to a successor that calls TakeTurn. It ignores the ids that are no sockets.
-func (s *Sockets) LeaveTurn(ids []int) error {
-	return s.leave(s.turnKeeperSocket(), func(id int) bool { return slices.Contains(ids, id) })
+// HandOverBatch leaves some devices to a successor that calls TakeOverBatch. It ignores the ids that are no sockets.
+func (s *Sockets) HandOverBatch(ids []int) error {
+	return s.leave(s.batchHolderSocket(), func(id int) bool { return slices.Contains(ids, id) })
 }
 
-// TakeTurn takes over what the previous daemon has left by LeaveTurn.
-func (s *Sockets) TakeTurn() {
+// TakeOverBatch takes over what the previous daemon has left by HandOverBatch.
+func (s *Sockets) TakeOverBatch() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.inheritFrom(s.turnKeeperSocket())
+	s.inheritFrom(s.batchHolderSocket())
 }
 
 // handToHolder hands the live sockets among ids to a new holder process, and forgets them. s.mu is held.
-func (s *Sockets) handToKeeper(keeper string, ids []int) error {
+func (s *Sockets) handToHolder(holder string, ids []int) error {
 	var left []leftDevice
 	var files []*os.File
 	defer func() {
@@ -71,7 +71,7 @@ func (s *Sockets) handToKeeper(keeper string, ids []int) error {
 	for _, f := range files {
 		fds = append(fds, int(f.Fd()))
 	}
-	h, err := hold.Start(keeper, s.keeperCommand...)
+	h, err := hold.Start(holder, s.holderCommand...)
 	if err != nil {
 		return fmt.Errorf("clients of NBD sockets have to connect again: %w", err)
 	}
@@ -86,17 +86,17 @@ func (s *Sockets) handToKeeper(keeper string, ids []int) error {
 // It must not be called before a device is needed, because during an upgrade this daemon starts while the previous one
 // still serves. s.mu is held.
 func (s *Sockets) inherit() {
-	if s.inherited || s.volumes.TakesTurns() {
+	if s.inherited || s.volumes.IsMidUpgrade() {
 		return
 	}
 	s.inherited = true
-	s.inheritFrom(s.turnKeeperSocket())
-	s.inheritFrom(s.keeperSocket())
+	s.inheritFrom(s.batchHolderSocket())
+	s.inheritFrom(s.holderSocket())
 	s.removeStaleFiles()
 }
 
-func (s *Sockets) inheritFrom(keeper string) {
-	left, files, err := takeFromKeeper(keeper)
+func (s *Sockets) inheritFrom(holder string) {
+	left, files, err := takeFromHolder(holder)
 	for _, x := range left {
 		n := min(1+len(x.Server.Clients), len(files))
 		server, err2 := nbd.Inherit(x.Server, files[:n], s.volumes.Gate(int(x.Info.DevID)))
@@ -124,8 +124,8 @@ func (s *Sockets) inheritFrom(keeper string) {
 	}
 }
 
-func takeFromKeeper(keeper string) (left []leftDevice, files []*os.File, err error) {
-	state, files, err := hold.Take(keeper)
+func takeFromHolder(holder string) (left []leftDevice, files []*os.File, err error) {
+	state, files, err := hold.Take(holder)
 	if err == nil && state != nil {
 		err = gob.NewDecoder(bytes.NewReader(state)).Decode(&left)
 	}

@@ -27,7 +27,7 @@ import (
 type Sockets struct {
 	dir           string
 	confFile      string
-	keeperCommand []string
+	holderCommand []string
 	log           zerolog.Logger
 	volumes       Volumes
 
@@ -40,7 +40,7 @@ type Sockets struct {
 type SocketConfig struct {
 	Dir           string   // The folder of the sockets.
 	ConfFile      string   // The file that says which volumes are sockets, and who may connect to them.
-	KeeperCommand []string // It starts the process that holds the sockets between two daemons.
+	HolderCommand []string // It starts the process that holds the sockets between two daemons.
 	Log           zerolog.Logger
 }
 
@@ -50,8 +50,8 @@ type Volumes interface {
 	Names(id int) []string
 	// Tag returns the tag that the journal has for the volume's device, or 0.
 	Tag(id int) uint64
-	// TakesTurns reports whether the previous daemon still serves some of the volumes.
-	TakesTurns() bool
+	// IsMidUpgrade reports whether the previous daemon still serves some of the volumes.
+	IsMidUpgrade() bool
 	// Gate returns the function that admits or refuses each new client.
 	Gate(id int) nbd.Gate
 	// OnClientChange returns the function that is called when a client has come or gone. That function
@@ -64,7 +64,7 @@ func NewSockets(cfg SocketConfig, volumes Volumes) (*Sockets, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o755); err != nil {
 		return nil, fmt.Errorf("folder of the NBD sockets: %w", err)
 	}
-	return &Sockets{dir: cfg.Dir, confFile: cfg.ConfFile, keeperCommand: cfg.KeeperCommand, log: cfg.Log,
+	return &Sockets{dir: cfg.Dir, confFile: cfg.ConfFile, holderCommand: cfg.HolderCommand, log: cfg.Log,
 		volumes: volumes, devs: map[int]*socketDevice{}}, nil
 }
 
@@ -289,8 +289,8 @@ func (s *Sockets) UpdateSize(_ context.Context, id int, sectors uint64) error {
 // WentLive returns the major 0, because the kernel has no numbers for a socket.
 func (s *Sockets) WentLive(id int) (major, minor uint32, err error) { return 0, uint32(id), nil }
 
-// leavePatience is how long Claim waits for a client that is about to disconnect.
-const leavePatience = 500 * time.Millisecond
+// disconnectTimeout is how long Claim waits for a client that is about to disconnect.
+const disconnectTimeout = 500 * time.Millisecond
 
 // WriteOut has nothing to do: there is no page cache between the clients and the daemon.
 func (s *Sockets) WriteOut(context.Context, int, time.Duration) error { return nil }
@@ -311,7 +311,7 @@ func (s *Sockets) Claim(ctx context.Context, id int, _ time.Duration) (func() er
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, leavePatience)
+	ctx, cancel := context.WithTimeout(ctx, disconnectTimeout)
 	defer cancel()
 	release, users := d.server.Claim(ctx)
 	if len(users) == 0 {
@@ -339,15 +339,15 @@ func (s *Sockets) FindUsers(_ context.Context, id int) ([]ublk.Holder, error) {
 }
 
 // Close leaves the devices to the next daemon.
-func (s *Sockets) Close() error { return s.leave(s.keeperSocket(), func(int) bool { return true }) }
+func (s *Sockets) Close() error { return s.leave(s.holderSocket(), func(int) bool { return true }) }
 
 // leave hands some devices to a holder process. It removes those of them that cannot be handed over.
-func (s *Sockets) leave(keeper string, goes func(id int) bool) error {
+func (s *Sockets) leave(holder string, goes func(id int) bool) error {
 	going := func() []int {
 		return slices.DeleteFunc(slices.Collect(maps.Keys(s.devs)), func(id int) bool { return !goes(id) })
 	}
 	s.mu.Lock()
-	errs := []error{s.handToKeeper(keeper, going())}
+	errs := []error{s.handToHolder(holder, going())}
 	rest := going()
 	s.mu.Unlock()
 	for _, id := range rest {

@@ -16,7 +16,7 @@ func (k *Record) texts() map[string]*string {
 			all[fmt.Sprintf("volume %d disk", v.Number)] = &v.Disk.BackingDev
 			all[fmt.Sprintf("volume %d meta-disk", v.Number)] = &v.Disk.MetaDev
 		}
-		if d := v.LeftBehind; d != nil {
+		if d := v.HungDisk; d != nil {
 			all[fmt.Sprintf("volume %d disk left behind", v.Number)] = &d.BackingDev
 			all[fmt.Sprintf("volume %d meta-disk left behind", v.Number)] = &d.MetaDev
 		}

@@ -37,27 +37,27 @@ type Record struct {
 
 // Volume is what a record has of one volume.
 type Volume struct {
-	Number  uint32             `json:"Number"`
-	Minor   uint32             `json:"Minor"`
-	Conf    control.DeviceConf `json:"Conf"`
-	Disk    *control.DiskConf  `json:"Disk,omitempty"`
-	Tag     uint64             `json:"Tag,omitempty"`     // The tag of the block device, or 0 if there is no device.
-	Exposed uint64             `json:"Exposed,omitempty"` // The generation of the data that applications have seen.
-	Shape   Shape              `json:"Shape,omitzero"`    // The size and limits of the block device.
-	Dropped bool               `json:"Dropped,omitempty"` // The device is to be removed, although it has users.
+	Number   uint32             `json:"Number"`
+	Minor    uint32             `json:"Minor"`
+	Conf     control.DeviceConf `json:"Conf"`
+	Disk     *control.DiskConf  `json:"Disk,omitempty"`
+	Tag      uint64             `json:"Tag,omitempty"`     // The tag of the block device, or 0 if there is no device.
+	Exposed  uint64             `json:"Exposed,omitempty"` // The generation of the data that applications have seen.
+	Geometry Geometry           `json:"Shape,omitzero"`    // The size and limits of the block device.
+	Dropped  bool               `json:"Dropped,omitempty"` // The device is to be removed, although it has users.
 
 	// HungDisk is a disk that was detached because it hung, and is to be attached again. Disk is nil meanwhile, so an
 	// older daemon goes on without that disk.
-	LeftBehind *control.DiskConf `json:"LeftBehind,omitempty"`
-	Hangs      int               `json:"Hangs,omitempty"`  // How often the disk has hung lately.
-	HungAt     time.Duration     `json:"HungAt,omitempty"` // When, since boot, the disk was last known to hang.
+	HungDisk *control.DiskConf `json:"LeftBehind,omitempty"`
+	Hangs    int               `json:"Hangs,omitempty"`  // How often the disk has hung lately.
+	HungAt   time.Duration     `json:"HungAt,omitempty"` // When, since boot, the disk was last known to hang.
 
-	BlindUntil time.Duration `json:"BlindUntil,omitempty"` // Until when, since boot, a refused read keeps programs from promoting the node.
+	FormatGuardUntil time.Duration `json:"BlindUntil,omitempty"` // Until when, since boot, a refused read keeps programs from promoting the node.
 }
 
 // Geometry is the size and the limits that the kernel was told for a block device. It is zero in the record of an older
 // daemon.
-type Shape struct {
+type Geometry struct {
 	Size          unit.Sector `json:"Size"`
 	LogicalBlock  uint32      `json:"LogicalBlock"`
 	PhysicalBlock uint32      `json:"PhysicalBlock"`
@@ -67,12 +67,12 @@ type Shape struct {
 
 // Connection is what a record has of the connection to one peer.
 type Connection struct {
-	Peer    uint32                            `json:"Peer"`
-	Net     control.NetConf                   `json:"Net"`
-	Paths   []control.Path                    `json:"Paths"`
-	PDs     map[uint32]control.PeerDeviceConf `json:"PDs"`
-	Connect bool                              `json:"Connect"`
-	Absent  time.Duration                     `json:"Absent,omitempty"` // When, since boot, the daemon ended as planned without this peer.
+	Peer        uint32                            `json:"Peer"`
+	Net         control.NetConf                   `json:"Net"`
+	Paths       []control.Path                    `json:"Paths"`
+	PeerDevices map[uint32]control.PeerDeviceConf `json:"PDs"`
+	Connect     bool                              `json:"Connect"`
+	Absent      time.Duration                     `json:"Absent,omitempty"` // When, since boot, the daemon ended as planned without this peer.
 
 	TLSPaths []control.Path `json:"TLSPaths,omitempty"` // A connection with TLS has its paths here, and none in Paths.
 	// EncryptedPaths is the same for a witness, and for 'require-encryption yes' without certificates.

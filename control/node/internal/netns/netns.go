@@ -26,8 +26,8 @@ type ID struct {
 
 const own = "/proc/thread-self/ns/net"
 
-// places are where namespaces are looked for. Names come first, because they are few.
-var places = []string{"/run/netns/*", "/proc/1/root/run/netns/*", "/proc/[0-9]*/ns/net"}
+// searchPatterns are where namespaces are looked for. Names come first, because they are few.
+var searchPatterns = []string{"/run/netns/*", "/proc/1/root/run/netns/*", "/proc/[0-9]*/ns/net"}
 
 // lastFound has the path at which each ID was found last.
 var lastFound sync.Map
@@ -67,7 +67,7 @@ func (id ID) Enter() (leave func(), err error) {
 		lastFound.Delete(id)
 	}
 	why := errNotFound
-	for _, pattern := range places {
+	for _, pattern := range searchPatterns {
 		paths, _ := filepath.Glob(pattern) // Glob fails only for a malformed pattern.
 		for _, path := range paths {
 			leave, err := id.enterAt(path)

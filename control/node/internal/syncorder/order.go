@@ -46,7 +46,7 @@ func Start(cfg Config) *Order {
 }
 
 // Update hands the Order a new state of all resources, and does not wait. Only one goroutine may call it.
-func (o *Order) See(tree []control.Resource) {
+func (o *Order) Update(tree []control.Resource) {
 	select {
 	case <-o.trees:
 	default:

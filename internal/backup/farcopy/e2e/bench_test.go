@@ -32,7 +32,7 @@ func BenchmarkFarCopy(b *testing.B) {
 		newest := statusOn(s.beta).Newest
 		oldest, states[newest.UnixNano()] = max(oldest, time.Since(newest)), true
 	}
-	load.Done(patience)
+	load.Done(timeout)
 	var result struct {
 		Jobs []struct {
 			Write struct {

@@ -24,7 +24,7 @@ type diary struct {
 
 const cells, cellSize = 32, 4096
 
-func placeOf(step int64) int64 { return step % cells * cellSize }
+func destinationOf(step int64) int64 { return step % cells * cellSize }
 
 func dataOf(step int64) []byte {
 	return bytes.Repeat(binary.LittleEndian.AppendUint64(nil, uint64(step)), cellSize/8)
@@ -32,7 +32,7 @@ func dataOf(step int64) []byte {
 
 func lastStepIn(image []byte) (last int64) {
 	for cell := range int64(cells) {
-		last = max(last, int64(binary.LittleEndian.Uint64(image[placeOf(cell):])))
+		last = max(last, int64(binary.LittleEndian.Uint64(image[destinationOf(cell):])))
 	}
 	return last
 }
@@ -60,7 +60,7 @@ func (d *diary) start(primary *servicelab.Machine) {
 func (d *diary) write(client *native.Client) {
 	for ; !d.stops.Load(); time.Sleep(20 * time.Millisecond) { // It leaves the CPU to the backups.
 		step := int64(len(d.answered) + 1)
-		if client.Do(native.Write, 0, placeOf(step), dataOf(step)) != nil {
+		if client.Do(native.Write, 0, destinationOf(step), dataOf(step)) != nil {
 			return
 		}
 		d.mu.Lock()

@@ -12,7 +12,7 @@ import (
 // awaitHealth waits until health has some words on a machine.
 func awaitHealth(t *testing.T, m *servicelab.Machine, words string) {
 	t.Helper()
-	lab.Eventually(t, patience, m.Name+": "+words, func() error {
+	lab.Eventually(t, timeout, m.Name+": "+words, func() error {
 		if text, _ := m.TrySh("urbdadm health -v demo"); !strings.Contains(strings.Join(strings.Fields(text), " "), words) {
 			return errors.New(text)
 		}
@@ -103,7 +103,7 @@ func TestEvery(t *testing.T) {
 	t.Log("A sender that is cut off sends no old data, and the new Primary takes over.")
 	// In the other order alpha and gamma could go on together for a moment, and leave beta's disk behind.
 	alpha.Sh("urbdadm disconnect --force --yes demo:gamma; urbdadm disconnect --force --yes demo:beta")
-	lab.Eventually(t, patience, "the promotion", func() error {
+	lab.Eventually(t, timeout, "the promotion", func() error {
 		if text, code := beta.TrySh("urbdadm primary demo"); code != 0 {
 			return errors.New(text)
 		}
@@ -121,7 +121,7 @@ func TestEvery(t *testing.T) {
 	t.Log("A folder's name is text, apply carries the schedule along, and destroy ends the backup.")
 	gamma.Sh("sed -i '/^Host far/,$d' /etc/ssh/ssh_config")
 	alpha.Sh(`urbdadm backup demo 'far:/srv/a "%n$(b); c' --every 1h --without beta --without gamma`)
-	lab.Eventually(t, patience, "a state in that folder", func() error {
+	lab.Eventually(t, timeout, "a state in that folder", func() error {
 		if text, code := far.TrySh(`urbdadm backup --check '/srv/a "%n$(b); c'`); code != 0 {
 			return errors.New(text)
 		}

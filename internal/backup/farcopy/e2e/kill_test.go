@@ -23,7 +23,7 @@ func TestReceiverIsKilled(t *testing.T) {
 	second := fill(s.alpha, "12M")
 	s.beta.Wire().SetLink(s.far.Wire(), fault.Line{MBit: 4})
 	sender := s.beta.Start("backup", s.beta.Enter("sh", "-c", backup+" 2>/run/said; echo exit code $? >>/run/said")...)
-	lab.Eventually(t, patience, "the first blocks of the second state", func() error {
+	lab.Eventually(t, timeout, "the first blocks of the second state", func() error {
 		if text, code := s.far.TrySh("du -sm /srv/backup/layers | { read mib _; echo $mib MiB; test $mib -gt 2; }"); code != 0 {
 			return errors.New(text)
 		}
@@ -31,7 +31,7 @@ func TestReceiverIsKilled(t *testing.T) {
 	})
 	s.far.Sh("kill -KILL $(pidof urbdadm)") // The machine has its own process ids.
 	s.beta.Wire().SetLink(s.far.Wire(), fault.Line{})
-	sender.Done(patience)
+	sender.Done(timeout)
 	expect(t, s.beta.Sh("cat /run/said"), "far", "exit code 1")
 	expectNewest(first)
 

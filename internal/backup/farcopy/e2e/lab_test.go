@@ -19,9 +19,9 @@ import (
 func TestMain(m *testing.M) { native.Main(m) }
 
 const (
-	demo     = "demo"
-	volume   = "'nbd+unix:///?socket=/run/urbd/nbd/1.sock'" // It is for a shell.
-	patience = 90 * time.Second
+	demo    = "demo"
+	volume  = "'nbd+unix:///?socket=/run/urbd/nbd/1.sock'" // It is for a shell.
+	timeout = 90 * time.Second
 )
 
 // site is the resource demo with its Primary alpha, its Secondary beta and the tie-breaker gamma. far has no daemon.
@@ -108,7 +108,7 @@ func awaitState(t testing.TB, m *servicelab.Machine) (sender string) {
 func awaitStatus(t testing.TB, m *servicelab.Machine) (s farcopy.Status) {
 	t.Helper()
 	from := time.Now()
-	lab.Eventually(t, patience, m.Name+": a new state", func() error {
+	lab.Eventually(t, timeout, m.Name+": a new state", func() error {
 		if s = statusOn(m); !s.Newest.After(from) {
 			return fmt.Errorf("its status is %+v", s)
 		}

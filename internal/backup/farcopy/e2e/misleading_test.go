@@ -113,12 +113,12 @@ func (w *storm) inRestore(happen func(*servicelab.Machine)) func() func() {
 		happen(m)
 		m.TrySh("systemctl kill -s KILL restore")
 		return func() {
-			var states []model.State
+			var states []model.Backup
 			w.check(json.Unmarshal([]byte(w.far.Sh("urbdadm backup --list --json /srv/backup")), &states))
 			if newest := states[len(states)-1]; newest.Time.After(began) {
 				w.t.Fatalf("the state %s is of half a volume", newest.Name())
 			}
-			lab.Eventually(w.t, patience, "the end of the restore", func() error {
+			lab.Eventually(w.t, timeout, "the end of the restore", func() error {
 				if text, code := m.TrySh("urbdadm primary demo; " + restore); code != 0 || !strings.Contains(text, "takes the same backup") {
 					return fmt.Errorf("exit code %d: %s", code, text)
 				}

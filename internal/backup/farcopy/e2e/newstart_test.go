@@ -22,7 +22,7 @@ func TestBackupGoesOnAfterANewStart(t *testing.T) {
 	far.Sh("echo demo | urbdadm destroy demo --wipe; rm /dev/drbd1; urbdadm init demo far:/dev/sdb --from /srv/backup --yes")
 	want := fill(far, "1M")
 	expect(t, far.Sh(goOn), "TAKES OVER /srv/backup from the site of alpha")
-	lab.Eventually(t, patience, "a state of the new site", func() error {
+	lab.Eventually(t, timeout, "a state of the new site", func() error {
 		_, err := far.Try(far.Enter("sh", "-c", "urbdadm backup --list /srv/backup | grep -w far")...)
 		return err
 	})

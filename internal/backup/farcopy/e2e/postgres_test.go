@@ -49,7 +49,7 @@ func TestPostgresRecovers(t *testing.T) {
 	confirmed := 0
 	for range 3 {
 		enough := confirmed + 300
-		lab.Eventually(t, patience, "more commits", func() error {
+		lab.Eventually(t, timeout, "more commits", func() error {
 			if confirmed = number(alpha, countCommits); confirmed < enough {
 				return errors.New(load.Log())
 			}
@@ -61,7 +61,7 @@ func TestPostgresRecovers(t *testing.T) {
 		t.Fatalf("pgbench has ended: %s", load.Log())
 	}
 	alpha.Sh(asPostgres(t, "pg_ctl --mode=immediate stop") + "; umount /srv/db; systemctl stop volume")
-	load.Wait(patience)
+	load.Wait(timeout)
 
 	s.restoreNewest()
 	far.Sh("mkdir /srv/db; mount /srv/restored.img /srv/db; rm /srv/db/main/postmaster.pid") // Its process id means something else here.

@@ -18,7 +18,7 @@ var wayBackRestic = flag.Bool("way-back-restic", false, "that story has its back
 
 func awaitSaid(t *testing.T, m *servicelab.Machine, script, want string) (text string) {
 	t.Helper()
-	lab.Eventually(t, patience, fmt.Sprintf("%s: %q", m.Name, want), func() error {
+	lab.Eventually(t, timeout, fmt.Sprintf("%s: %q", m.Name, want), func() error {
 		text, _ = m.TrySh(script + " | tr -s ' \n' ' '; sleep 0.3")
 		if !strings.Contains(text, want) {
 			return fmt.Errorf("%s says: %s", script, text)
@@ -41,7 +41,7 @@ func TestRemovedNodesComeBack(t *testing.T) {
 		m.Shell(`mount -t tmpfs -o mode=1777 own /var/tmp && mkdir -p "$PWD"`)
 		m.Boot()
 	})
-	place, options, there := "far:/srv/backup", "", "/srv/backup"
+	destination, options, there := "far:/srv/backup", "", "/srv/backup"
 	if *wayBackRestic {
 		far.Sh(`echo Subsystem sftp internal-sftp >>/etc/ssh/sshd_config; systemctl restart ssh`)
 		if err := os.CopyFS(far.Path("/srv/backup"), os.DirFS("../../restic/e2e/testdata/empty")); err != nil {
@@ -51,12 +51,12 @@ func TestRemovedNodesComeBack(t *testing.T) {
 			m.Put("/etc/password", "open-sesame\n")
 			m.Put("/etc/keys", "RESTIC_CACHE_DIR=/srv/cache\n")
 		}
-		place, options = "restic:sftp:"+place, " --password-file /etc/password --env-file /etc/keys"
+		destination, options = "restic:sftp:"+destination, " --password-file /etc/password --env-file /etc/keys"
 		there = "restic:" + there + options
 	}
 	all[:5].WatchAddress(servicelab.Address)
 	alpha.Sh(`urbdadm init demo alpha:/dev/sdb beta:/dev/sdb gamma:none; urbdadm wait-sync demo; urbdadm may-stop --wait
-		urbdadm service demo --yes --unit app --address ` + servicelab.Address + "/24; urbdadm backup demo " + place + options + " --every 2s --yes")
+		urbdadm service demo --yes --unit app --address ` + servicelab.Address + "/24; urbdadm backup demo " + destination + options + " --every 2s --yes")
 	health, list := "urbdadm health demo", "urbdadm backup --list "+there
 	sumOf := func(options string) string {
 		return far.Sh("urbdadm view --from " + there + " " + options + ` -- sh -c 'nbdcopy "$URBD_VIEW" - | cksum'`)
@@ -69,8 +69,8 @@ func TestRemovedNodesComeBack(t *testing.T) {
 	}
 	alpha.CutPower()
 	gamma.CutPower()
-	beta.Mend()
-	expect(t, awaitSaid(t, beta, health, "The backup has NEWER DATA"), "urbdadm primary --force demo", "urbdadm restore "+place+" demo --state")
+	beta.Reconnect()
+	expect(t, awaitSaid(t, beta, health, "The backup has NEWER DATA"), "urbdadm primary --force demo", "urbdadm restore "+destination+" demo --state")
 	ahead := statusOn(beta).Ahead
 
 	t.Log("While alpha is a node, its state is the one that counts.")
@@ -90,7 +90,7 @@ func TestRemovedNodesComeBack(t *testing.T) {
 		for _, m := range []*servicelab.Machine{alpha, gamma} {
 			awaitSaid(t, m, health, "This node has been removed from demo")
 		}
-		alpha.Await(demo, "a refusal", func(s servicefile.Status) bool { return strings.Contains(s.Obstacle, "has been removed") })
+		alpha.Await(demo, "a refusal", func(s servicefile.Status) bool { return strings.Contains(s.Blocker, "has been removed") })
 		refused(t, alpha, "urbdadm primary demo", "has been removed")
 		refused(t, alpha, "urbdadm backup demo /srv/elsewhere", "has been removed")
 	}

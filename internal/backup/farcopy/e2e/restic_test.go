@@ -77,7 +77,7 @@ func TestPostgresInS3(t *testing.T) {
 	query(s.cluster, "insert into commits values (4711)")
 
 	setUp, startAnew := resticCommands(t, "s3:http://far:8333/bucket/demo")
-	lab.Eventually(t, patience, "the store", func() error {
+	lab.Eventually(t, timeout, "the store", func() error {
 		_, err := far.Try(far.Enter("bash", "-c", ": </dev/tcp/far/8333")...)
 		return err
 	})

@@ -81,17 +81,17 @@ func newStorm(t *testing.T, s site, primary *servicelab.Machine, setUp string) *
 	w := &storm{site: s, t: t, dice: rand.New(rand.NewPCG(seed, 0)), setUp: setUp, load: &diary{}, primary: primary, counts: map[string]int{}}
 	primary.Sh("yes 'anchor. ' | tr -d '\\n' | head -c 1M | nbdcopy --flush - " + volume)
 	w.load.start(primary)
-	lab.Eventually(t, patience, "the load", func() error {
+	lab.Eventually(t, timeout, "the load", func() error {
 		if w.load.answeredBy(time.Now()) < cells {
 			return errors.New("it has not written all its cells")
 		}
 		return nil
 	})
 	w.changed = time.Now()
-	w.fromState = awaitStatus(t, primary).State
+	w.fromState = awaitStatus(t, primary).Number
 	for _, m := range w.cluster { // The first trouble may keep a node from looking again.
-		lab.Eventually(t, patience, "the first state to be judged, on "+m.Name, func() error {
-			if s := statusOn(m); s.State < w.fromState {
+		lab.Eventually(t, timeout, "the first state to be judged, on "+m.Name, func() error {
+			if s := statusOn(m); s.Number < w.fromState {
 				return fmt.Errorf("its status is %+v", s)
 			}
 			return nil
@@ -107,15 +107,15 @@ func (w *storm) round(tr trouble) {
 	w.changed = time.Now()
 	switch tr.effect {
 	case isFound:
-		w.judgeUntil("health warns on all nodes", w.cluster, func(v verdict) bool { return !v.isGood })
+		w.evaluateUntil("health warns on all nodes", w.cluster, func(v verdict) bool { return !v.isGood })
 	case isOvercome:
-		w.judgeUntil("a new state in spite of it", servicelab.Machines{w.primary}, w.isGoodAgain)
+		w.evaluateUntil("a new state in spite of it", servicelab.Machines{w.primary}, w.isGoodAgain)
 	case isBorne:
-		w.judgeUntil("some time has passed", w.cluster, func(verdict) bool { return time.Since(w.changed) > 20*time.Second })
+		w.evaluateUntil("some time has passed", w.cluster, func(verdict) bool { return time.Since(w.changed) > 20*time.Second })
 	}
 	mend()
 	w.changed = time.Now()
-	w.judgeUntil("the backup is good again", w.cluster, w.isGoodAgain)
+	w.evaluateUntil("the backup is good again", w.cluster, w.isGoodAgain)
 	w.counts[tr.name]++
 	w.t.Logf("  it has taken %.0f s", time.Since(began).Seconds())
 }
@@ -129,14 +129,14 @@ type verdict struct {
 	text   string
 }
 
-// judgeUntil asks health until it has given a wanted verdict on each of some nodes. Each good verdict is put to the test.
-func (w *storm) judgeUntil(what string, nodes servicelab.Machines, isWanted func(verdict) bool) {
+// evaluateUntil asks health until it has given a wanted verdict on each of some nodes. Each good verdict is put to the test.
+func (w *storm) evaluateUntil(what string, nodes servicelab.Machines, isWanted func(verdict) bool) {
 	const limit = 6 * time.Minute // A sender that hangs keeps the folder for two.
 	deadline := time.Now().Add(lab.Scale(limit))
 	for _, m := range nodes {
 		for last := "it has not looked yet"; ; time.Sleep(500 * time.Millisecond) {
-			if s := statusOn(m); s.Looked.After(w.changed) && (s.State >= w.fromState || s.State == 0) {
-				v := w.judge(m)
+			if s := statusOn(m); s.PolledAt.After(w.changed) && (s.Number >= w.fromState || s.Number == 0) {
+				v := w.evaluate(m)
 				if last = v.text; isWanted(v) {
 					break
 				}
@@ -148,7 +148,7 @@ func (w *storm) judgeUntil(what string, nodes servicelab.Machines, isWanted func
 	}
 }
 
-func (w *storm) judge(m *servicelab.Machine) (v verdict) {
+func (w *storm) evaluate(m *servicelab.Machine) (v verdict) {
 	v.text, _ = m.TrySh("urbdadm health --json demo")
 	var said struct{ Resources []health.Report }
 	if err := json.Unmarshal([]byte(v.text), &said); err != nil || len(said.Resources) != 1 || said.Resources[0].Backup == nil {
@@ -183,7 +183,7 @@ func (w *storm) checkRestore(least int64) error {
 		return fmt.Errorf("its newest state has step %d, and step %d is older than the state is said to be", last, least)
 	}
 	for step := last - cells + 1; step <= last; step++ {
-		if !bytes.Equal(image[placeOf(step):][:cellSize], dataOf(step)) {
+		if !bytes.Equal(image[destinationOf(step):][:cellSize], dataOf(step)) {
 			return fmt.Errorf("its newest state has step %d, and lacks step %d", last, step)
 		}
 	}

@@ -142,7 +142,7 @@ func (w *storm) spoilLayer(isSilent bool) func() {
 			w.t.Fatal("no layer has the anchor")
 		}
 		// One backup may not have been seen yet, the next one finds the damage, and the third is healed.
-		w.fromState = max(statusOn(w.alpha).State, statusOn(w.beta).State) + 3
+		w.fromState = max(statusOn(w.alpha).Number, statusOn(w.beta).Number) + 3
 	})
 	return func() {}
 }
@@ -203,7 +203,7 @@ func (w *storm) onSender(cause, mend string) func() func() {
 // stopInBackup stops processes of the sender at an instant at which it has the folder. The machine has its own process ids.
 func (w *storm) stopInBackup(processes string) func() {
 	m := w.secondarySender()
-	lab.Eventually(w.t, patience, "a stop in a backup", func() error {
+	lab.Eventually(w.t, timeout, "a stop in a backup", func() error {
 		m.TrySh(`timeout 10 sh -c 'until grep -q copying /run/urbd/backup/demo.json; do :; done'; kill -STOP ` + processes)
 		if _, code := w.far.TrySh("lease=$(ls /srv/backup/sender-*); sleep 1; ls $lease"); code == 0 && statusOn(m).IsSending {
 			return nil

@@ -93,7 +93,7 @@ func TestKilledRollbackOfAService(t *testing.T) {
 	s.withService()
 	alpha.Sh("echo old >/srv/db/file; urbdadm snapshot demo kept --to far:/srv/backup; echo new >/srv/db/file")
 	refused(t, alpha, "strace -f -o /dev/null -e trace=writev -e inject=writev:signal=KILL:when=1 "+rollBack)
-	alpha.Await(demo, "a refusal", func(s servicefile.Status) bool { return strings.Contains(s.Obstacle, "has only a part") })
+	alpha.Await(demo, "a refusal", func(s servicefile.Status) bool { return strings.Contains(s.Blocker, "has only a part") })
 	refused(t, beta, "urbdadm health demo", "urbdadm rollback demo before-rollback-NUMBER")
 	refused(t, beta, "urbdadm snapshot demo half", "has only a part")
 	refused(t, beta, "urbdadm snapshot demo kept --delete", "has not ended")

@@ -57,7 +57,7 @@ func TestRollbackThatLosesItsPrimary(t *testing.T) {
 		}
 	}
 	alpha.CutPower()
-	s.far.Mend()
+	s.far.Reconnect()
 	s.far.Sh("systemctl restart ssh")
 	beta.AwaitPhase(demo, servicefile.Running)
 	const invocation = "systemctl show -p InvocationID -p ActiveState app"

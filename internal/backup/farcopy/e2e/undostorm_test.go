@@ -22,7 +22,7 @@ import (
 
 // This file has the storm of snapshots and rollbacks, and its checker. undotroubles_test.go has what happens in it.
 
-var placeKind = flag.String("place", "restic", "where TestUndoStorm keeps its states: restic or folder")
+var destinationKind = flag.String("place", "restic", "where TestUndoStorm keeps its states: restic or folder")
 
 // undoStorm is a site with a repeated backup, whose load knows all that the volume has ever had.
 type undoStorm struct {
@@ -33,8 +33,8 @@ type undoStorm struct {
 	primary *servicelab.Machine
 	diskMB  int
 
-	place  string // These words name the destination on far, with its keys.
-	restic string // This command runs restic on the repository. It is empty for a folder.
+	destination string // These words name the destination on far, with its keys.
+	restic      string // This command runs restic on the repository. It is empty for a folder.
 
 	snapshots map[string][]byte   // These have to be listed, and to have these data.
 	judged    map[string]imageSum // The key is from keyOf.
@@ -65,15 +65,15 @@ func TestUndoStorm(t *testing.T) {
 		name := names[round%len(names)]
 		t.Logf("%s: %s", time.Now().Format(time.TimeOnly), name)
 		troubles[name]()
-		w.judge(false)
+		w.evaluate(false)
 		w.deleteSomeSnapshots()
 		w.counts[name]++
 	}
 	w.pause()
 	w.primary.Sh("urbdadm backup demo --every off")
-	w.judge(true)
+	w.evaluate(true)
 	if w.restic != "" {
-		lab.Eventually(t, patience, "the end of all locks", func() error {
+		lab.Eventually(t, timeout, "the end of all locks", func() error {
 			if locks := w.far.Sh(w.restic + " list locks --no-lock --quiet"); locks != "" {
 				return errors.New(locks)
 			}
@@ -93,7 +93,7 @@ func newUndoStorm(t *testing.T) *undoStorm {
 	w := &undoStorm{site: newSite(t, lab.Options{DiskMB: diskMB}), t: t, dice: rand.New(rand.NewPCG(seed, 0)), diskMB: diskMB,
 		load: &ledger{dice: rand.New(rand.NewPCG(seed, 1))}, snapshots: map[string][]byte{}, judged: map[string]imageSum{}, counts: map[string]int{}}
 	onNodes := "far:/srv/backup"
-	switch w.place = "/srv/backup"; *placeKind {
+	switch w.destination = "/srv/backup"; *destinationKind {
 	case "folder":
 	case "restic":
 		repository := t.TempDir() // All machines see it.
@@ -103,10 +103,10 @@ func newUndoStorm(t *testing.T) *undoStorm {
 			m.Put("/etc/password", "open-sesame\n")
 			m.Put("/etc/keys", "RESTIC_CACHE_DIR=/srv/cache\n")
 		}
-		w.place, w.restic = "restic:"+repository+" --password-file /etc/password --env-file /etc/keys", "restic --no-cache -p /etc/password -r "+repository
-		onNodes = w.place
+		w.destination, w.restic = "restic:"+repository+" --password-file /etc/password --env-file /etc/keys", "restic --no-cache -p /etc/password -r "+repository
+		onNodes = w.destination
 	default:
-		t.Fatalf("-place is %q, and not restic or folder", *placeKind)
+		t.Fatalf("-place is %q, and not restic or folder", *destinationKind)
 	}
 	w.promote(w.alpha)
 	fill(w.alpha, "3M")
@@ -126,7 +126,7 @@ func (w *undoStorm) check(err error) {
 // insist repeats a command that may be refused for a while.
 func (w *undoStorm) insist(m *servicelab.Machine, script string) (text string) {
 	w.t.Helper()
-	lab.Eventually(w.t, patience, m.Name+": "+script, func() error {
+	lab.Eventually(w.t, timeout, m.Name+": "+script, func() error {
 		var code int
 		if text, code = m.TrySh(script); code != 0 {
 			return errors.New(text)
@@ -184,15 +184,15 @@ type listedState struct {
 
 func (w *undoStorm) states() (states []listedState) {
 	w.t.Helper()
-	w.check(json.Unmarshal([]byte(w.far.Sh("urbdadm backup --list --json "+w.place)), &states))
+	w.check(json.Unmarshal([]byte(w.far.Sh("urbdadm backup --list --json "+w.destination)), &states))
 	return states
 }
 
 // keyOf tells apart the backups of two senders, which may have one name.
 func keyOf(s listedState) string { return fmt.Sprint(s.Name, " of ", s.Time.UnixNano()) }
 
-// judge restores each listed backup that it has not seen yet, or all of them. It returns the snapshots that are new.
-func (w *undoStorm) judge(isAgain bool) (taken map[string]listedState) {
+// evaluate restores each listed backup that it has not seen yet, or all of them. It returns the snapshots that are new.
+func (w *undoStorm) evaluate(isAgain bool) (taken map[string]listedState) {
 	w.t.Helper()
 	taken = map[string]listedState{}
 	missing := maps.Clone(w.snapshots)
@@ -239,7 +239,7 @@ func (w *undoStorm) restore(s listedState, word string) []byte {
 	w.t.Helper()
 	w.names++
 	path := fmt.Sprintf("/var/tmp/judged-%d.img", w.names)
-	if text, code := w.far.TrySh("urbdadm restore " + w.place + " " + path + " --state " + word); code != 0 {
+	if text, code := w.far.TrySh("urbdadm restore " + w.destination + " " + path + " --state " + word); code != 0 {
 		isListed := slices.ContainsFunc(w.states(), func(listed listedState) bool { return keyOf(listed) == keyOf(s) })
 		if isListed || len(s.Snapshots) > 0 || strings.Contains(text, "damaged") {
 			w.t.Fatalf("the state %s cannot be restored: %s", word, text)

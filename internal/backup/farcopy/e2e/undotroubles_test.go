@@ -53,7 +53,7 @@ func (w *undoStorm) anySnapshot(leastSize int) string {
 // expectSnapshots demands that each of some snapshots has all that was written before an instant.
 func (w *undoStorm) expectSnapshots(asked time.Time, names ...string) {
 	w.t.Helper()
-	taken := w.judge(false)
+	taken := w.evaluate(false)
 	for _, name := range names {
 		if _, isListed := taken[name]; !isListed {
 			w.t.Fatalf("the snapshot %s is not listed", name)
@@ -151,13 +151,13 @@ func (w *undoStorm) grow() {
 
 func (w *undoStorm) prune() {
 	w.insist(w.secondary(), "urbdadm backup demo --prune") // A sender may be in its way.
-	w.judge(true)
+	w.evaluate(true)
 }
 
 // rollBack goes back to some snapshot. interrupt is nil, or runs the command and keeps it from its end.
 func (w *undoStorm) rollBack(interrupt func(command string)) {
 	const isUnfinished = "are not kept"
-	w.judge(false)
+	w.evaluate(false)
 	before, name, asked := w.pause(), w.anySnapshot(0), time.Now()
 	command := func() string { return "urbdadm rollback demo " + name + " --yes" }
 	wanted := func() []byte { return slices.Concat(w.snapshots[name], before[len(w.snapshots[name]):]) }
@@ -181,7 +181,7 @@ func (w *undoStorm) rollBack(interrupt func(command string)) {
 	}
 	w.load.become(wanted())
 	canBeUndone := false
-	for undo, s := range w.judge(false) {
+	for undo, s := range w.evaluate(false) {
 		if strings.HasPrefix(undo, "before-rollback-") && s.Time.After(asked) {
 			if canBeUndone = true; !bytes.Equal(w.snapshots[undo], before) {
 				w.t.Fatalf("the snapshot %s does not have the data from before the rollback", undo)

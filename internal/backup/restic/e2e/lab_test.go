@@ -19,9 +19,9 @@ func TestMain(m *testing.M) { native.Main(m) }
 var program = flag.String("restic", "restic", "the program to test with, such as a newer release")
 
 const (
-	block    = 4096
-	mib      = 1 << 20
-	patience = 5 * time.Minute
+	block   = 4096
+	mib     = 1 << 20
+	timeout = 5 * time.Minute
 )
 
 func check(t testing.TB, err error) {
@@ -76,7 +76,7 @@ func (s *site) put(name, text string) {
 // exits runs a script, and demands an exit code and some texts.
 func (s *site) exits(code int, script string, wanted ...string) string {
 	s.Helper()
-	out, err := s.node.Exec(patience, "", "sh", "-ec", `exec 2>&1; cd "$0"; PLACE=restic:$PWD/repo KEYS="--password-file password --env-file keys"
+	out, err := s.node.Exec(timeout, "", "sh", "-ec", `exec 2>&1; cd "$0"; PLACE=restic:$PWD/repo KEYS="--password-file password --env-file keys"
 		export PATH="$PWD/bin:$PATH" RESTIC_REPOSITORY=$PWD/repo RESTIC_PASSWORD_FILE=$PWD/password RESTIC_CACHE_DIR=$PWD/cache; `+script, s.dir)
 	check(s, err)
 	isRight := out.Status == code && !strings.Contains(out.Stdout, "open-sesame")

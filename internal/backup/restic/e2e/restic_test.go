@@ -23,7 +23,7 @@ func recipe(t *testing.T) string {
 }
 
 //urbd:short
-func TestLifeOfARepository(t *testing.T) {
+func TestRepositoryLifecycle(t *testing.T) {
 	s := newSite(t)
 	s.write(0, noise(1, 5*mib))
 	s.write(8*mib, make([]byte, mib)) // These zeroes are no hole.
@@ -97,7 +97,7 @@ func TestTroubles(t *testing.T) {
 	t.Log("A sender that is killed leaves no mount and no restic.")
 	s.put("trouble", inBackup+"echo $$ >"+s.dir+"/pid; kill -KILL $PPID;; esac")
 	s.exits(137, backUp)
-	lab.Eventually(t, patience, "the end of restic", func() error {
+	lab.Eventually(t, timeout, "the end of restic", func() error {
 		if text := s.sh(`cat /proc/$(cat pid)/cmdline 2>/dev/null || :`); text != "" {
 			return errors.New(text)
 		}

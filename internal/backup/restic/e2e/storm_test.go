@@ -240,8 +240,8 @@ func (w *storm) restore(l listed) (failure string) {
 	return ""
 }
 
-// judge restores the backups that are listed as good. With wantsAll no backup may be listed otherwise.
-func (w *storm) judge(when string, wantsAll bool) []listed {
+// evaluate restores the backups that are listed as good. With wantsAll no backup may be listed otherwise.
+func (w *storm) evaluate(when string, wantsAll bool) []listed {
 	w.Helper()
 	states := w.list()
 	for _, l := range states {
@@ -289,7 +289,7 @@ func (w *storm) round(tr trouble) {
 	} else if _, ok := w.try("backup r0 --prune"); !ok {
 		w.Fatal("the repository cannot be pruned")
 	}
-	after := w.judge("at the end of the round", true)
+	after := w.evaluate("at the end of the round", true)
 	if gone := missing(before, after, true); len(after) == 0 || len(gone) > 1 || len(gone) > 0 && tr.effect != costsOneState {
 		w.Fatalf("%d states are left, and these snapshots are gone: %v", len(after), gone)
 	}
@@ -327,7 +327,7 @@ func (w *storm) repair(e effect, putBack func()) {
 	} else if e == costsARepair {
 		w.Fatal("--repair has not rebuilt the index")
 	} else {
-		w.judge("after a repair that has failed", false)
+		w.evaluate("after a repair that has failed", false)
 		if putBack != nil {
 			putBack()
 		}

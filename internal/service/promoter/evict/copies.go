@@ -20,7 +20,7 @@ func (f *FileSystem) unmountEverywhere() error {
 	for _, path := range namespaces("mnt") {
 		failed = errors.Join(failed, inNamespace(path, unix.CLONE_NEWNS, f.unmountAll))
 	}
-	if failed != nil && renew(f.dir) == nil {
+	if failed != nil && recreateDir(f.dir) == nil {
 		return nil // The daemon says whether the device is still open.
 	}
 	return failed
@@ -140,9 +140,9 @@ func unmountTop(all []*mountinfo.Info, m *mountinfo.Info) error {
 	return unix.Unmount(m.Mountpoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 }
 
-// renew removes an empty folder and makes it again. The kernel then drops the mounts on it in all other namespaces, also
+// recreateDir removes an empty folder and makes it again. The kernel then drops the mounts on it in all other namespaces, also
 // those that a user namespace has locked against an unmount.
-func renew(dir string) error {
+func recreateDir(dir string) error {
 	old, err := os.Lstat(dir)
 	if err != nil {
 		return err

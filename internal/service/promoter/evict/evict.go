@@ -72,8 +72,8 @@ func blockDevice(path string) uint64 {
 	return s.Rdev
 }
 
-// killPatience is how long Free waits for holders that it has killed.
-const killPatience = 3 * time.Second
+// killTimeout is how long Free waits for holders that it has killed.
+const killTimeout = 3 * time.Second
 
 // Free unmounts the file system in all namespaces, so that no new holder can come, and then kills its holders. It calls
 // killing once for each. At the end it writes out what they have left, in case that the kernel itself still uses it.
@@ -81,7 +81,7 @@ func (f *FileSystem) Free(ctx context.Context, killing func(pid int, program str
 	err := f.unmountEverywhere()
 	defer f.sync()
 	killed := map[int]bool{}
-	for end := time.Now().Add(killPatience); ; {
+	for end := time.Now().Add(killTimeout); ; {
 		holders := scope{map[uint64]bool{f.device: true}, f.mounts}.killHolders(func(pid int, program string) {
 			if !killed[pid] {
 				killing(pid, program)

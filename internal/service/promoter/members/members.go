@@ -22,10 +22,10 @@ type Unit struct {
 	Name     string // Its own name, also if it was asked for by an alias.
 	IsLoaded bool
 
-	Pulls    []string // What starts with it: Wants=, Requires=, BindsTo= and Upholds=.
-	PulledBy []string // The reverse of those, and of Requisite=.
-	Follows  []string // It stops when one of these does: PartOf= and BindsTo=.
-	Leads    []string // The reverse of those.
+	Pulls     []string // What starts with it: Wants=, Requires=, BindsTo= and Upholds=.
+	PulledBy  []string // The reverse of those, and of Requisite=.
+	StopsWith []string // It stops when one of these does: PartOf= and BindsTo=.
+	Stops     []string // The reverse of those.
 
 	Triggers, TriggeredBy []string // A socket, timer or path triggers a service.
 
@@ -44,10 +44,10 @@ type Member struct {
 	// Stage is the index of the named unit together with which the member stops.
 	Stage int
 
-	IsNamed   bool
-	IsEnabled bool // A boot would start it. It can start only with the service, so the promoter does that.
-	IsVital   bool // The service does not work if it has failed.
-	IsOnCall  bool // A socket, timer or path starts it when it is needed.
+	IsNamed    bool
+	IsEnabled  bool // A boot would start it. It can start only with the service, so the promoter does that.
+	IsVital    bool // The service does not work if it has failed.
+	IsOnDemand bool // A socket, timer or path starts it when it is needed.
 
 	isCore bool
 	parent string // The member through which it was found.
@@ -57,10 +57,10 @@ type Member struct {
 type Set struct {
 	Members []Member
 	Shared  []string // Services that a member wants, and that stay on all nodes because others need them too.
-	// Unsure are units that a member wants, and that stay on all nodes only because they are enabled. Nothing but the
+	// Ambiguous are units that a member wants, and that stay on all nodes only because they are enabled. Nothing but the
 	// administrator can tell whether such a unit is a part of the service or of the node.
-	Unsure []string
-	Doubts []string // Each names a unit that may run on two nodes, or that a move would stop, and says what to do.
+	Ambiguous []string
+	Problems  []string // Each names a unit that may run on two nodes, or that a move would stop, and says what to do.
 }
 
 // A Query describes a service.
@@ -71,17 +71,17 @@ type Query struct {
 	Dependents []string
 	// Earlier are the members that were found last. They stay members when somebody enables them.
 	Earlier []string
-	Look    func(name string) *Unit
+	Lookup  func(name string) *Unit
 	// Mentioning returns the units in whose files a name stands. systemd knows nothing of those that it has not loaded.
 	Mentioning func(name string) []string
 }
 
-// nodesOwn are units without which a node does not work, or cannot be reached.
-var nodesOwn = []string{"systemd-*", "dbus.*", "dbus-broker.*", "ssh.*", "sshd.*", "networking.service", "NetworkManager*", "ifup@*",
+// systemUnits are units without which a node does not work, or cannot be reached.
+var systemUnits = []string{"systemd-*", "dbus.*", "dbus-broker.*", "ssh.*", "sshd.*", "networking.service", "NetworkManager*", "ifup@*",
 	"modprobe@*", "getty@*", "user@*", "urbd.service", "urbd@*", "urbd-promoter@*", "urbd-backup@*", "urbd-notify.service", "urbd-handlers*"}
 
-func (u *Unit) isNodesOwn() bool {
-	return u.IsSpecial || slices.ContainsFunc(nodesOwn, func(pattern string) bool {
+func (u *Unit) isSystemUnit() bool {
+	return u.IsSpecial || slices.ContainsFunc(systemUnits, func(pattern string) bool {
 		matches, _ := path.Match(pattern, u.Name) // The patterns are valid.
 		return matches
 	})
@@ -111,20 +111,20 @@ func Find(q Query) Set {
 	for i := range s.Members {
 		s.describe(&s.Members[i])
 	}
-	s.Unsure = slices.DeleteFunc(slices.Clone(s.leftOut), func(name string) bool { return !s.isOnlyEnabled(name) })
-	s.Shared = slices.DeleteFunc(s.Shared, func(name string) bool { return slices.Contains(s.Unsure, name) })
-	s.doubtDependents()
+	s.Ambiguous = slices.DeleteFunc(slices.Clone(s.leftOut), func(name string) bool { return !s.isOnlyEnabled(name) })
+	s.Shared = slices.DeleteFunc(s.Shared, func(name string) bool { return slices.Contains(s.Ambiguous, name) })
+	s.reportDependents()
 	s.assignStages()
 	return s.Set
 }
 
 // isOnlyEnabled reports whether a helper that was left out has no other user than the boot.
 func (s *search) isOnlyEnabled(name string) bool {
-	u := s.Look(name)
-	isHelper := slices.ContainsFunc(s.Members, func(m Member) bool { return !isTarget(m.Name) && slices.Contains(s.Look(m.Name).Pulls, name) })
-	users := s.outside(u.PulledBy, u.TriggeredBy, u.Follows, s.unloadedUsers(name))
+	u := s.Lookup(name)
+	isHelper := slices.ContainsFunc(s.Members, func(m Member) bool { return !isTarget(m.Name) && slices.Contains(s.Lookup(m.Name).Pulls, name) })
+	users := s.outside(u.PulledBy, u.TriggeredBy, u.StopsWith, s.unloadedUsers(name))
 	isOtherUser := func(user string) bool {
-		return !(isTarget(user) && s.Look(user).IsSpecial) && !slices.Contains(u.Triggers, user)
+		return !(isTarget(user) && s.Lookup(user).IsSpecial) && !slices.Contains(u.Triggers, user)
 	}
 	return isHelper && !u.IsOnBus && u.OtherService == "" && !slices.ContainsFunc(users, isOtherUser)
 }
@@ -132,17 +132,17 @@ func (s *search) isOnlyEnabled(name string) bool {
 // unloadedUsers returns the units outside of the service whose files want a unit, also if systemd has not loaded them.
 func (s *search) unloadedUsers(name string) []string {
 	return slices.DeleteFunc(s.outside(s.Mentioning(name)), func(file string) bool {
-		user := s.Look(file) // The file may be an alias of a member, as nfs-kernel-server.service is.
+		user := s.Lookup(file) // The file may be an alias of a member, as nfs-kernel-server.service is.
 		return s.index(user.Name) >= 0 || !slices.Contains(user.Pulls, name)
 	})
 }
 
-// doubtDependents names the units that a move would stop, and that nothing would start again. A job that ends by itself
+// reportDependents names the units that a move would stop, and that nothing would start again. A job that ends by itself
 // is started anew by whatever has started it.
-func (s *search) doubtDependents() {
+func (s *search) reportDependents() {
 	for _, name := range s.outside(s.Dependents) {
-		if u := s.Look(name); isTrigger(name) || isService(name) && !u.IsOneshot {
-			s.Doubts = append(s.Doubts, fmt.Sprintf("%s requires the mount of the volume and is no part of the service, so a move would stop it, and it would run without the volume on the other nodes. "+
+		if u := s.Lookup(name); isTrigger(name) || isService(name) && !u.IsOneshot {
+			s.Problems = append(s.Problems, fmt.Sprintf("%s requires the mount of the volume and is no part of the service, so a move would stop it, and it would run without the volume on the other nodes. "+
 				"If it belongs to the service, give '--unit %[1]s' in 'urbdadm service'. Otherwise take the volume's folder out of that unit", name))
 		}
 	}
@@ -156,27 +156,27 @@ func (s *search) index(name string) int {
 func (s *search) walk() {
 	s.Members = nil
 	for i, name := range s.Named {
-		if name = s.Look(name).Name; s.index(name) < 0 {
+		if name = s.Lookup(name).Name; s.index(name) < 0 {
 			s.Members = append(s.Members, Member{Name: name, Root: i, IsNamed: true, isCore: true})
 		}
 	}
 	for i := 0; i < len(s.Members); i++ {
-		m, u := s.Members[i], s.Look(s.Members[i].Name)
-		if u.isNodesOwn() {
+		m, u := s.Members[i], s.Lookup(s.Members[i].Name)
+		if u.isSystemUnit() {
 			continue // It would lead to the whole system.
 		}
 		if isTarget(u.Name) {
 			s.add(m, true, u.Pulls)
 		}
-		s.add(m, true, slices.Concat(u.Triggers, u.TriggeredBy, u.Leads, s.unloadedTies(u)))
+		s.add(m, true, slices.Concat(u.Triggers, u.TriggeredBy, u.Stops, s.unloadedTies(u)))
 	}
 	for i := 0; i < len(s.Members); i++ {
-		if u := s.Look(s.Members[i].Name); !u.isNodesOwn() {
+		if u := s.Lookup(s.Members[i].Name); !u.isSystemUnit() {
 			s.add(s.Members[i], false, slices.Concat(u.Pulls, u.Triggers))
 		}
 	}
 	for _, m := range s.Members {
-		if s.Look(m.Name).Accepts {
+		if s.Lookup(m.Name).Accepts {
 			stem, _, _ := strings.Cut(strings.TrimSuffix(m.Name, ".socket"), "@")
 			s.Members = append(s.Members, Member{Name: stem + "@.service", Root: m.Root})
 		}
@@ -192,7 +192,7 @@ func (s *search) unloadedTies(u *Unit) (names []string) {
 		candidates = append(candidates, stem+".socket", stem+".timer", stem+".path")
 	}
 	for _, name := range candidates {
-		if other := s.Look(name); slices.Contains(other.Triggers, u.Name) || slices.Contains(other.Follows, u.Name) {
+		if other := s.Lookup(name); slices.Contains(other.Triggers, u.Name) || slices.Contains(other.StopsWith, u.Name) {
 			names = append(names, name)
 		}
 	}
@@ -204,7 +204,7 @@ func (s *search) add(parent Member, isCore bool, names []string) {
 		if !isService(name) && !isTarget(name) && !isTrigger(name) {
 			continue
 		}
-		if u := s.Look(name); u.IsLoaded && !u.isNodesOwn() && s.index(u.Name) < 0 && !slices.Contains(s.leftOut, u.Name) {
+		if u := s.Lookup(name); u.IsLoaded && !u.isSystemUnit() && s.index(u.Name) < 0 && !slices.Contains(s.leftOut, u.Name) {
 			s.Members = append(s.Members, Member{Name: u.Name, Root: parent.Root, isCore: isCore, parent: parent.Name})
 		}
 	}
@@ -223,7 +223,7 @@ func (s *search) leaveOneOut() bool {
 		case user == "":
 			continue
 		case m.isCore:
-			s.Doubts = append(s.Doubts, fmt.Sprintf("%s comes with %s, and %s uses it too, so it would run on several nodes. "+
+			s.Problems = append(s.Problems, fmt.Sprintf("%s comes with %s, and %s uses it too, so it would run on several nodes. "+
 				"If it belongs to the service, give '--unit %[1]s' before the other units in 'urbdadm service'. Otherwise take it out of %[2]s", m.Name, m.parent, user))
 		case isService(m.Name):
 			s.Shared = append(s.Shared, m.Name)
@@ -236,7 +236,7 @@ func (s *search) leaveOneOut() bool {
 
 // otherUser names something outside of the service that needs a member, or returns "".
 func (s *search) otherUser(m Member) string {
-	u := s.Look(m.Name)
+	u := s.Lookup(m.Name)
 	isEarlier := slices.Contains(s.Earlier, m.Name)
 	switch {
 	case m.IsNamed:
@@ -250,7 +250,7 @@ func (s *search) otherUser(m Member) string {
 	}
 	users := s.outside(u.PulledBy, u.TriggeredBy)
 	if !m.isCore { // A part of something else, such as rpc-statd, is started by whoever needs it.
-		users = append(users, s.outside(u.Follows)...)
+		users = append(users, s.outside(u.StopsWith)...)
 	}
 	if len(users) == 0 && !m.isCore {
 		users = s.unloadedUsers(u.Name)
@@ -272,22 +272,22 @@ func (s *search) isTied(u *Unit) bool {
 		return m >= 0 && s.Members[m].isCore && s.Members[m].parent != u.Name
 	}
 	needsVolume := slices.ContainsFunc(u.Pulls, func(name string) bool { return slices.Contains(s.Mounts, name) })
-	return needsVolume || slices.ContainsFunc(u.Follows, isCore) || slices.ContainsFunc(u.Triggers, startsMember)
+	return needsVolume || slices.ContainsFunc(u.StopsWith, isCore) || slices.ContainsFunc(u.Triggers, startsMember)
 }
 
 func (s *search) describe(m *Member) {
-	u := s.Look(m.Name)
+	u := s.Lookup(m.Name)
 	isWanted := len(s.outside(u.PulledBy)) < len(u.PulledBy)
 	m.IsEnabled = slices.ContainsFunc(s.outside(u.PulledBy), isTarget)
 	m.IsVital = m.IsNamed || m.isCore && isWanted && !u.IsOneshot && !isTarget(m.Name)
-	m.IsOnCall = len(u.TriggeredBy) > 0
+	m.IsOnDemand = len(u.TriggeredBy) > 0
 	switch {
-	case u.isNodesOwn():
-		s.Doubts = append(s.Doubts, m.Name+" has to run on all nodes. Leave it out of the options of 'urbdadm service'")
+	case u.isSystemUnit():
+		s.Problems = append(s.Problems, m.Name+" has to run on all nodes. Leave it out of the options of 'urbdadm service'")
 	case u.OtherService != "":
-		s.Doubts = append(s.Doubts, fmt.Sprintf("%s belongs to the service of %s. Choose another unit, or give one resource several volumes", m.Name, u.OtherService))
+		s.Problems = append(s.Problems, fmt.Sprintf("%s belongs to the service of %s. Choose another unit, or give one resource several volumes", m.Name, u.OtherService))
 	case u.Unfenceable != "":
-		s.Doubts = append(s.Doubts, m.Name+" "+u.Unfenceable)
+		s.Problems = append(s.Problems, m.Name+" "+u.Unfenceable)
 	}
 }
 

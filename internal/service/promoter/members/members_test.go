@@ -26,7 +26,7 @@ func system(text string) func(string) *Unit {
 			}
 			switch tie {
 			case "part-of", "binds-to":
-				u.Follows, other.Leads = append(u.Follows, name), append(other.Leads, u.Name)
+				u.StopsWith, other.Stops = append(u.StopsWith, name), append(other.Stops, u.Name)
 			case "triggers":
 				u.Triggers, other.TriggeredBy = append(u.Triggers, name), append(other.TriggeredBy, u.Name)
 			case "would-trigger": // systemd has not loaded u.
@@ -108,16 +108,16 @@ func TestFind(t *testing.T) {
 		"on the bus":             {units: "a.service wants b.service\nb.service is-on-bus", named: "a.service", want: "a.service*", shared: "b.service"},
 		"of another service":     {units: "a.target wants b.service\nb.service is-of web", named: "a.target", want: "a.target*", doubt: "the service of web"},
 	} {
-		set := Find(Query{Named: strings.Fields(c.named), Mounts: []string{"srv.mount"}, Dependents: strings.Fields(c.dependents), Earlier: strings.Fields(c.earlier), Look: system(c.units),
+		set := Find(Query{Named: strings.Fields(c.named), Mounts: []string{"srv.mount"}, Dependents: strings.Fields(c.dependents), Earlier: strings.Fields(c.earlier), Lookup: system(c.units),
 			Mentioning: func(string) []string { return []string{"idle.service", "missing.service", "nfs-kernel-server.service"} }})
 		var got []string
 		for _, m := range set.Members {
 			got = append(got, m.Name+map[bool]string{true: "*"}[m.IsVital]+map[bool]string{true: "+"}[m.IsEnabled])
 		}
-		doubts := strings.Join(set.Doubts, "\n")
-		if !slices.Equal(got, strings.Fields(c.want)) || !slices.Equal(set.Shared, strings.Fields(c.shared)) || !slices.Equal(set.Unsure, strings.Fields(c.unsure)) ||
+		doubts := strings.Join(set.Problems, "\n")
+		if !slices.Equal(got, strings.Fields(c.want)) || !slices.Equal(set.Shared, strings.Fields(c.shared)) || !slices.Equal(set.Ambiguous, strings.Fields(c.unsure)) ||
 			!strings.Contains(doubts, c.doubt) || c.doubt == "" && doubts != "" {
-			t.Errorf("%s: the members are %v, shared are %v, unsure are %v, and the doubts are %q", name, got, set.Shared, set.Unsure, doubts)
+			t.Errorf("%s: the members are %v, shared are %v, unsure are %v, and the doubts are %q", name, got, set.Shared, set.Ambiguous, doubts)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func (s *search) assignStages() {
 	for hasChanged := true; hasChanged; {
 		hasChanged = false
 		for _, user := range s.Members {
-			for _, name := range s.Look(user.Name).Pulls {
+			for _, name := range s.Lookup(user.Name).Pulls {
 				i := s.index(name)
 				if i >= 0 && !s.Members[i].IsNamed && s.Members[i].Stage > user.Stage {
 					s.Members[i].Stage, hasChanged = user.Stage, true
@@ -24,7 +24,7 @@ func (s *search) assignStages() {
 	}
 	// A trigger must not outlast its service, because each start that it asks for would cancel the stop.
 	for i, trigger := range s.Members {
-		for _, name := range s.Look(trigger.Name).Triggers {
+		for _, name := range s.Lookup(trigger.Name).Triggers {
 			if service := s.index(name); service >= 0 {
 				s.Members[i].Stage = max(s.Members[i].Stage, s.Members[service].Stage)
 			}

@@ -9,11 +9,11 @@ import (
 // The package's comment explains these.
 const (
 	leaseTime   = 900 * time.Millisecond
-	addressHold = 2400 * time.Millisecond
+	addressTTL  = 2400 * time.Millisecond
 	kernelDelay = time.Second // Linux looks for expired addresses at most once a second.
 
 	// AddressWait is how long a new Primary waits before it takes the addresses.
-	AddressWait = addressHold + kernelDelay - leaseTime
+	AddressWait = addressTTL + kernelDelay - leaseTime
 )
 
 // The pause between two announcements doubles from the first of these to the second. Later announcements mend the
@@ -35,10 +35,10 @@ type address struct {
 
 func (a *address) isValid(now time.Duration) bool { return a.isSet && now < a.expires }
 
-// hold extends the lifetime of the addresses as far as the last confirmation allows.
-func (a *address) hold(f *Facts, d *Decision) {
+// renew extends the lifetime of the addresses as far as the last confirmation allows.
+func (a *address) renew(f *Facts, d *Decision) {
 	if r := f.Resource; r != nil && r.ConfirmedAt != 0 && f.Now >= a.freeAt {
-		lifetime := (r.ConfirmedAt + addressHold - f.Now).Truncate(time.Second)
+		lifetime := (r.ConfirmedAt + addressTTL - f.Now).Truncate(time.Second)
 		if lifetime > 0 && f.Now+lifetime > a.expires {
 			if !a.isValid(f.Now) {
 				a.announceAt = f.Now

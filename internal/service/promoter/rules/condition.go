@@ -8,7 +8,7 @@ import "time"
 type Condition struct {
 	Failure      string // Why it does not work. A second line has the last words of the program.
 	NeedsRestart bool   // Starting the units that have ended would not mend the failure.
-	IsAiling     bool   // It has not failed, and does not count as proven either.
+	IsDegraded   bool   // It has not failed, and does not count as proven either.
 }
 
 const (
@@ -28,8 +28,8 @@ type Restarts struct {
 	waited time.Duration
 }
 
-// Note takes a look at the unit. count is NRestarts, which a start by hand sets to 0.
-func (r *Restarts) Note(now time.Duration, count uint32, isActive, isWaiting bool) {
+// Observe takes a look at the unit. count is NRestarts, which a start by hand sets to 0.
+func (r *Restarts) Observe(now time.Duration, count uint32, isActive, isWaiting bool) {
 	if r.seenAt == 0 {
 		r.seenAt, r.count, r.activeSince = now, count, now
 	}
@@ -55,8 +55,8 @@ func (r *Restarts) IsLoop() bool { return r.inRow >= loopRestarts || r.waited >=
 func (r *Restarts) IsRecent() bool { return r.inRow > 0 || r.waited > 0 }
 
 const (
-	// CheckPatience is how long one run of the check may take.
-	CheckPatience = 10 * time.Second
+	// CheckTimeout is how long one run of the check may take.
+	CheckTimeout = 10 * time.Second
 
 	checkPause    = 3 * time.Second
 	checkFailures = 3                // So many failures in a row count.
@@ -71,15 +71,15 @@ type Checks struct {
 	inRow     int
 }
 
-// Note takes the result of one run. failure is "" if the check has passed.
-func (c *Checks) Note(now time.Duration, failure string) Condition {
+// Observe takes the result of one run. failure is "" if the check has passed.
+func (c *Checks) Observe(now time.Duration, failure string) Condition {
 	if failure == "" {
 		c.hasPassed, c.inRow = true, 0
 		return Condition{}
 	}
 	c.inRow++
 	if c.inRow < checkFailures || !c.hasPassed && now-c.Since < checkGrace {
-		return Condition{IsAiling: true}
+		return Condition{IsDegraded: true}
 	}
 	return Condition{Failure: failure, NeedsRestart: true}
 }

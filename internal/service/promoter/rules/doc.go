@@ -16,7 +16,7 @@
 //
 //  1. No other node is promoted within leaseTime of a question that a majority has confirmed (the rule ReadLease of the
 //     protocol).
-//  2. The Primary gives the address a lifetime that ends at most addressHold after that question. The kernel removes
+//  2. The Primary gives the address a lifetime that ends at most addressTTL after that question. The kernel removes
 //     the address at most kernelDelay later, also if the promoter and the daemon are dead.
-//  3. A new Primary waits AddressWait = addressHold + kernelDelay - leaseTime before it takes the address.
+//  3. A new Primary waits AddressWait = addressTTL + kernelDelay - leaseTime before it takes the address.
 package rules

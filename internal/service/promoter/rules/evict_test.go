@@ -22,7 +22,7 @@ func TestHoldersAreKilledWhenTheRoleIsLostDuringAStop(t *testing.T) {
 
 func TestOwnDemotionKillsNothing(t *testing.T) {
 	n := running(t)
-	n.hangs, n.facts.Wish = Demote, Leave
+	n.hangs, n.facts.Intent = Demote, Leave
 	n.until(t, Demoting)
 	n.resource.IsPrimary = false
 	if n.Step(&n.facts).Evict {

@@ -4,8 +4,8 @@ import "time"
 
 // Facts are all that a promoter knows at one moment. Times count from the boot.
 type Facts struct {
-	Now  time.Duration
-	Wish Wish
+	Now    time.Duration
+	Intent Intent
 
 	HasAddresses  bool
 	HasMounts     bool
@@ -19,15 +19,15 @@ type Facts struct {
 	IsSettled bool // No fact has changed lately, and none is going to change without an event.
 }
 
-// Wish is what the administrator wants of this node.
-type Wish uint8
+// Intent is what the administrator wants of this node.
+type Intent uint8
 
 // The wishes.
 const (
-	Compete Wish = iota // Run the service if no other node does.
-	Take                // The same without a pause, because the service is being moved here.
-	Leave               // Do not run the service.
-	Freeze              // Neither start nor stop anything.
+	Compete Intent = iota // Run the service if no other node does.
+	Take                  // The same without a pause, because the service is being moved here.
+	Leave                 // Do not run the service.
+	Freeze                // Neither start nor stop anything.
 )
 
 // Resource is what the daemon says of the resource.
@@ -81,5 +81,5 @@ type Decision struct {
 	Announce    bool          // Tell the neighbours that the addresses are here.
 	DropAddress bool
 
-	Rest time.Duration // The next Step may wait so long, unless a fact changes. With 0 it is due as usual.
+	Idle time.Duration // The next Step may wait so long, unless a fact changes. With 0 it is due as usual.
 }

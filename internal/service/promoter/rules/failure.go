@@ -11,28 +11,30 @@ import (
 // Promoters agree on nothing with each other. But a node pauses after a failure, so the others get their turn. If the service has
 // come back twice without having worked anywhere, they are no better, and each further move would only cost time.
 
-// lastTurn is the failure in a row at which a node keeps the service.
-const lastTurn = 3
+// maxFailovers is the failure in a row at which a node keeps the service.
+const maxFailovers = 3
 
-// turns counts the failures since there was last a reason to hope for another node.
-type turns struct {
-	count      int
-	fitPeers   int
-	retryAt    time.Duration // The service has failed and stays, and is tried again then. It is 0 otherwise.
-	failed     Condition     // What has made the running service fail, until that has been dealt with.
-	isRestart  bool          // The stop that is under way is followed by a start on this node.
-	wellSince  time.Duration // Since then the service has run without a sign of trouble.
-	knowsPeers bool
+// failureState counts the failures since there was last a reason to hope for another node.
+type failureState struct {
+	count        int
+	fitPeers     int
+	retryAt      time.Duration // The service has failed and stays, and is tried again then. It is 0 otherwise.
+	failed       Condition     // What has made the running service fail, until that has been dealt with.
+	isRestart    bool          // The stop that is under way is followed by a start on this node.
+	healthySince time.Duration // Since then the service has run without a sign of trouble.
+	knowsPeers   bool
 }
 
 // FailsEverywhere reports whether the service stays on this node although it has failed here.
-func (m *Machine) FailsEverywhere() bool { return m.turns.count >= lastTurn && m.Phase != Standby }
+func (m *Machine) FailsEverywhere() bool {
+	return m.failureState.count >= maxFailovers && m.Phase != Standby
+}
 
 // AwaitsRetry reports whether the service does not work, and waits on this node for its next try.
-func (m *Machine) AwaitsRetry() bool { return m.turns.retryAt != 0 }
+func (m *Machine) AwaitsRetry() bool { return m.failureState.retryAt != 0 }
 
-// KeepStaying takes over from an earlier promoter that the service fails everywhere.
-func (m *Machine) KeepStaying() { m.turns.count = lastTurn }
+// MarkFailsEverywhere takes over from an earlier promoter that the service fails everywhere.
+func (m *Machine) MarkFailsEverywhere() { m.failureState.count = maxFailovers }
 
 // Fail gives the service to another node, because one of its parts has failed. If it fails everywhere, it stays, and what
 // still works of it is left running until the next try.
@@ -41,26 +43,26 @@ func (m *Machine) Fail(now time.Duration, why string) {
 		return
 	}
 	m.Failures++
-	m.turns.count++
+	m.failureState.count++
 	m.Failure, m.Why = why, why
 	if m.FailsEverywhere() {
-		m.turns.retryAt = now + m.failurePause()
+		m.failureState.retryAt = now + m.failurePause()
 	} else {
 		m.Phase, m.since = Halting, now
 	}
 }
 
 func (m *Machine) failurePause() time.Duration {
-	return pause.Backoff{First: firstFailurePause, Max: lastFailurePause}.Delay(m.turns.count - 1)
+	return pause.Backoff{First: firstFailurePause, Max: lastFailurePause}.Delay(m.failureState.count - 1)
 }
 
 // ForgetFailures makes the earlier failures of the service count no more.
-func (m *Machine) ForgetFailures() { m.Failures, m.Failure, m.turns.count = 0, "", 0 }
+func (m *Machine) ForgetFailures() { m.Failures, m.Failure, m.failureState.count = 0, "", 0 }
 
-// observeTurns lets the service move again when an administrator steps in, or when another node has become fit.
-func (m *Machine) observeTurns(f *Facts) {
-	t := &m.turns
-	if f.Wish != Compete {
+// observeFailures lets the service move again when an administrator steps in, or when another node has become fit.
+func (m *Machine) observeFailures(f *Facts) {
+	t := &m.failureState
+	if f.Intent != Compete {
 		t.count = 0
 	}
 	if r := f.Resource; r != nil {
@@ -69,14 +71,14 @@ func (m *Machine) observeTurns(f *Facts) {
 		}
 		t.fitPeers, t.knowsPeers = r.FitPeers, true
 	}
-	if m.Phase != Running || f.Condition != (Condition{}) || m.AwaitsRetry() || t.wellSince == 0 {
-		t.wellSince = f.Now
+	if m.Phase != Running || f.Condition != (Condition{}) || m.AwaitsRetry() || t.healthySince == 0 {
+		t.healthySince = f.Now
 	}
 }
 
 // retry ends the pause of a service that has stayed after its failure.
 func (m *Machine) retry(f *Facts) {
-	t, c := &m.turns, f.Condition
+	t, c := &m.failureState, f.Condition
 	switch {
 	case t.failed.Failure != "" && c == (Condition{}): // It has recovered by itself.
 		t.failed = c

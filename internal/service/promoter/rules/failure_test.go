@@ -9,7 +9,7 @@ import (
 // staying returns a node on which the service has just failed for the third time in a row.
 func staying(t *testing.T, c Condition) *node {
 	n := newNode()
-	for range lastTurn {
+	for range maxFailovers {
 		n.until(t, Running)
 		n.facts.Condition = c
 		n.step()
@@ -32,11 +32,11 @@ func TestServiceThatFailsEverywhereStays(t *testing.T) {
 	count := func(job Job) int {
 		return len(slices.DeleteFunc(slices.Clone(n.jobs), func(j Job) bool { return j != job }))
 	}
-	if tries := count(StartUnits); count(Promote) != lastTurn || !n.FailsEverywhere() || tries < 25 || tries > 35 {
+	if tries := count(StartUnits); count(Promote) != maxFailovers || !n.FailsEverywhere() || tries < 25 || tries > 35 {
 		t.Fatalf("%d promotions and %d tries in an hour", count(Promote), tries)
 	}
 	n.fails = NoJob
-	if n.run(lastFailurePause + 2*provenHere); n.Phase != Running || n.FailsEverywhere() || n.Failures != 0 {
+	if n.run(lastFailurePause + 2*stableHere); n.Phase != Running || n.FailsEverywhere() || n.Failures != 0 {
 		t.Fatalf("it has not recovered: %+v", n)
 	}
 }
@@ -61,8 +61,8 @@ func TestRetryStopsNoMoreThanItMust(t *testing.T) {
 func TestServiceMovesAgain(t *testing.T) {
 	for name, cause := range map[string]func(*node){
 		"a node is back": func(n *node) { n.resource.FitPeers++ },
-		"moved away":     func(n *node) { n.facts.Wish = Leave },
-		"resumed":        func(n *node) { n.facts.Wish = Take },
+		"moved away":     func(n *node) { n.facts.Intent = Leave },
+		"resumed":        func(n *node) { n.facts.Intent = Take },
 	} {
 		n := staying(t, hung)
 		cause(n)
@@ -74,8 +74,8 @@ func TestServiceMovesAgain(t *testing.T) {
 
 func TestAilingServiceIsNotProven(t *testing.T) {
 	n := running(t)
-	n.Failures, n.facts.Condition.IsAiling = 1, true
-	if n.run(2 * provenHere); n.Failures != 1 {
+	n.Failures, n.facts.Condition.IsDegraded = 1, true
+	if n.run(2 * stableHere); n.Failures != 1 {
 		t.Error("the failures are forgotten, so a slow crash loop would move for ever")
 	}
 }
@@ -83,7 +83,7 @@ func TestAilingServiceIsNotProven(t *testing.T) {
 func TestHungProgramIsKilled(t *testing.T) {
 	n := running(t)
 	n.hangs, n.facts.Condition = StopUnits, hung
-	if n.run(hungPatience); n.killed {
+	if n.run(hungStopGrace); n.killed {
 		t.Fatal("it had no time to stop")
 	}
 	if n.run(time.Second); !n.killed || n.forced {
@@ -94,8 +94,8 @@ func TestHungProgramIsKilled(t *testing.T) {
 func TestOpenVolumeDoesNotBlockAMove(t *testing.T) {
 	for _, hasMounts := range []bool{true, false} {
 		n := running(t)
-		n.fails, n.facts.Wish, n.facts.HasMounts = Demote, Leave, hasMounts
-		if n.run(blockedPatience + time.Second); n.forced != hasMounts || n.Phase != Demoting {
+		n.fails, n.facts.Intent, n.facts.HasMounts = Demote, Leave, hasMounts
+		if n.run(busyVolumeGrace + time.Second); n.forced != hasMounts || n.Phase != Demoting {
 			t.Errorf("with mounts: %v: %+v", hasMounts, n)
 		}
 	}
@@ -113,7 +113,7 @@ func TestCrashLoops(t *testing.T) {
 			if at == 0 {
 				count++
 			}
-			r.Note(time.Hour+time.Duration(s)*time.Second, count, at < c.runs, at >= c.runs)
+			r.Observe(time.Hour+time.Duration(s)*time.Second, count, at < c.runs, at >= c.runs)
 			isLoop = isLoop || r.IsLoop()
 		}
 		if isLoop != c.isLoop {
@@ -128,7 +128,7 @@ func TestChecks(t *testing.T) {
 		at             time.Duration
 		result, counts string
 	}{{1, "x", ""}, {2, "x", ""}, {29, "x", ""}, {30, "x", "x"}, {31, "", ""}, {34, "x", ""}, {37, "x", ""}, {40, "", ""}, {43, "x", ""}, {46, "x", ""}, {49, "x", "x"}} {
-		if got := c.Note(step.at*time.Second, step.result); got.Failure != step.counts {
+		if got := c.Observe(step.at*time.Second, step.result); got.Failure != step.counts {
 			t.Errorf("step %d: %+v", i, got)
 		}
 	}
@@ -137,7 +137,7 @@ func TestChecks(t *testing.T) {
 // Otherwise the node on which the service fails next would take it again, ahead of this one.
 func TestOldFailuresEarnNoPauseAfterAnOutage(t *testing.T) {
 	n := running(t)
-	n.Failures, n.turns.count, n.resource.HasQuorum = 5, 2, false
+	n.Failures, n.failureState.count, n.resource.HasQuorum = 5, 2, false
 	n.until(t, Standby)
 	n.resource.HasQuorum = true
 	n.resource.FitPeers++

@@ -36,7 +36,7 @@ func (s *sleeper) pass() {
 	if isAnswered && s.facts.Now >= s.askedAt+500*time.Millisecond {
 		s.askedAt = s.facts.Now
 	}
-	s.steps, s.dueAt = s.steps+1, s.facts.Now+min(s.resting, time.Hour)
+	s.steps, s.dueAt = s.steps+1, s.facts.Now+min(s.idle, time.Hour)
 }
 
 func (s *sleeper) run(d time.Duration) {
@@ -67,11 +67,11 @@ func TestStandbyRestsOnlyWhileItHasNothingToTry(t *testing.T) {
 	s.expectJobs(t, Promote)
 }
 
-func TestFailuresAreForgottenDuringARest(t *testing.T) {
+func TestFailuresAreForgottenWhileIdle(t *testing.T) {
 	s := newSleeper(newNode())
 	s.resource.Primary, s.resource.MayPromote, s.Failures = "alpha", false, 1
-	if s.run(provenElsewhere + longestRest + tick); s.Failures != 0 || s.resting != Forever {
-		t.Errorf("%d failures, and a rest of %v", s.Failures, s.resting)
+	if s.run(stableElsewhere + maxIdle + tick); s.Failures != 0 || s.idle != Forever {
+		t.Errorf("%d failures, and a rest of %v", s.Failures, s.idle)
 	}
 }
 
@@ -90,15 +90,15 @@ func TestAddressOutlastsTheRests(t *testing.T) {
 
 // A fault hits a Primary at any moment of its rest. It stops the service no later than one that never rests, and still sits
 // out an upgrade of its daemon, which may take 20 seconds.
-func TestRestKeepsThePatienceOfAPrimary(t *testing.T) {
+func TestIdleKeepsTheTimeoutsOfAPrimary(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault       func(*sleeper)
 		least, most time.Duration
 	}{
-		"no quorum":       {func(s *sleeper) { s.resource.HasQuorum = false; s.wake() }, quorumPatience, quorumPatience},
-		"no confirmation": {func(s *sleeper) { s.isUnconfirmed = true }, confirmPatience - longestRest, confirmPatience},
-		"daemon ends":     {func(s *sleeper) { s.isSilent = true; s.wake() }, confirmPatience - longestRest, confirmPatience},
-		"daemon hangs":    {func(s *sleeper) { s.isSilent = true }, confirmPatience - longestRest, confirmPatience},
+		"no quorum":       {func(s *sleeper) { s.resource.HasQuorum = false; s.wake() }, quorumGrace, quorumGrace},
+		"no confirmation": {func(s *sleeper) { s.isUnconfirmed = true }, confirmTimeout - maxIdle, confirmTimeout},
+		"daemon ends":     {func(s *sleeper) { s.isSilent = true; s.wake() }, confirmTimeout - maxIdle, confirmTimeout},
+		"daemon hangs":    {func(s *sleeper) { s.isSilent = true }, confirmTimeout - maxIdle, confirmTimeout},
 	} {
 		t.Run(name, rapid.MakeCheck(func(r *rapid.T) {
 			s := newSleeper(running(t))

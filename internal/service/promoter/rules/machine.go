@@ -29,21 +29,21 @@ var jobOf = map[Phase]Job{Mounting: Mount, Launching: StartUnits, Halting: StopU
 
 // Neither the data nor the address depend on these times: quorum fences the one, and its lifetime the other.
 const (
-	// quorumPatience lets a Primary sit out the upgrade of a peer that it needs, and a short outage of the network.
-	quorumPatience = 5 * time.Second
-	// confirmPatience is longer than the 20 seconds for which the peers wait for a daemon that is being upgraded.
-	confirmPatience = 30 * time.Second
+	// quorumGrace lets a Primary sit out the upgrade of a peer that it needs, and a short outage of the network.
+	quorumGrace = 5 * time.Second
+	// confirmTimeout is longer than the 20 seconds for which the peers wait for a daemon that is being upgraded.
+	confirmTimeout = 30 * time.Second
 
-	// blockedPatience is how long a volume may stay open after its file system has been written out and unmounted. What has
+	// busyVolumeGrace is how long a volume may stay open after its file system has been written out and unmounted. What has
 	// it open then is out of the promoter's reach, and a forced demotion loses nothing of the service.
-	blockedPatience = 10 * time.Second
+	busyVolumeGrace = 10 * time.Second
 
-	// hungPatience is how long programs may take to stop after their check or their file system has failed.
-	hungPatience = 10 * time.Second
-	killPause    = 5 * time.Second
+	// hungStopGrace is how long programs may take to stop after their check or their file system has failed.
+	hungStopGrace = 10 * time.Second
+	killPause     = 5 * time.Second
 
 	stopRetryPause = time.Second
-	restPause      = time.Second     // After a stop. A move that has failed here is taken back meanwhile.
+	afterStopPause = time.Second     // After a stop. A move that has failed here is taken back meanwhile.
 	rebootPause    = 5 * time.Second // The forced demotion gets this long to end a stop that hangs.
 )
 
@@ -64,15 +64,15 @@ type Machine struct {
 	isEvicted bool          // The holders have been killed since this node was last seen as Primary.
 
 	lastStep    time.Duration
-	resting     time.Duration // The rest that the last step has allowed.
+	idle        time.Duration // The rest that the last step has allowed.
 	since       time.Duration // When the start, the run or the stop began.
 	upSince     time.Duration // Since then the daemon has shown the resource, or 0.
 	quorumAt    time.Duration // When the daemon last showed quorum, or showed nothing.
 	confirmedAt time.Duration
 
-	standby standby
-	turns   turns
-	address address
+	standby      standby
+	failureState failureState
+	address      address
 }
 
 // Resume returns the Machine of a promoter that goes on in the phase of its predecessor. Each job may be repeated.
@@ -92,30 +92,30 @@ func (m *Machine) HasAddress(now time.Duration) bool { return m.address.isValid(
 func (m *Machine) Step(f *Facts) (d Decision) {
 	lastStep := m.lastStep
 	m.observe(f)
-	m.observeTurns(f)
+	m.observeFailures(f)
 	if m.Phase == Standby {
-		m.standBy(f, &d)
+		m.stepStandby(f, &d)
 	}
 	if m.Phase > Standby && m.Phase < Halting {
-		m.serve(f, &d)
+		m.stepRun(f, &d)
 	}
 	if m.Phase >= Halting {
-		m.letGo(f, &d)
+		m.stepStop(f, &d)
 	}
 	if f.HasAddresses && m.Phase > Standby && m.Phase <= Halting && m.Stuck == "" && m.address.freeAt != 0 {
-		m.address.hold(f, &d)
+		m.address.renew(f, &d)
 	} else {
 		m.address.drop(&d)
 	}
-	m.resting = m.rest(f, lastStep)
-	d.Rest = m.resting
+	m.idle = m.idleTime(f, lastStep)
+	d.Idle = m.idle
 	return d
 }
 
 // observe keeps the times from which the rules count.
 func (m *Machine) observe(f *Facts) {
 	r := f.Resource
-	hasStoodStill := f.Now-m.endRest(f) > AddressWait
+	hasStoodStill := f.Now-m.endIdle(f) > AddressWait
 	// Since the last step, another node may have been Primary for long enough to take the addresses.
 	if f.Now-m.lastStep > AddressWait || r != nil && (!r.IsPrimary || r.IsReplaced) {
 		m.address.freeAt = 0
@@ -143,13 +143,13 @@ func (m *Machine) observe(f *Facts) {
 	m.lastStep = f.Now
 }
 
-// serve brings the service up and keeps it up.
-func (m *Machine) serve(f *Facts, d *Decision) {
-	if f.Wish == Freeze {
+// stepRun brings the service up and keeps it up.
+func (m *Machine) stepRun(f *Facts, d *Decision) {
+	if f.Intent == Freeze {
 		return
 	}
 	if why := m.reasonToLeave(f); why != "" {
-		m.Why, m.turns.retryAt = why, 0
+		m.Why, m.failureState.retryAt = why, 0
 		m.enter(Halting, f)
 		return
 	}
@@ -163,8 +163,8 @@ func (m *Machine) serve(f *Facts, d *Decision) {
 	switch {
 	case m.Phase == Running && f.Condition.Failure != "" && f.Resource != nil:
 		m.Fail(f.Now, f.Condition.Failure)
-		m.turns.failed = f.Condition
-	case m.Phase == Running && f.Now-m.turns.wellSince >= provenHere:
+		m.failureState.failed = f.Condition
+	case m.Phase == Running && f.Now-m.failureState.healthySince >= stableHere:
 		m.ForgetFailures()
 	case m.Phase == Launching && f.DefersUnits:
 	case m.job == NoJob && f.Resource != nil:
@@ -174,7 +174,7 @@ func (m *Machine) serve(f *Facts, d *Decision) {
 
 func (m *Machine) reasonToLeave(f *Facts) string {
 	switch r := f.Resource; {
-	case f.Wish == Leave:
+	case f.Intent == Leave:
 		return "the service is to stop on this node"
 	case r != nil && !r.IsPrimary:
 		return "this node is not Primary any more"
@@ -182,17 +182,17 @@ func (m *Machine) reasonToLeave(f *Facts) string {
 		return "another node has been promoted"
 	case r != nil && r.HasRival:
 		return "another node is Primary too"
-	case f.Now-m.quorumAt >= quorumPatience:
+	case f.Now-m.quorumAt >= quorumGrace:
 		return "this node has lost quorum"
-	case f.Now-m.confirmedAt >= confirmPatience:
-		return fmt.Sprintf("no majority has confirmed this Primary for %v", confirmPatience)
+	case f.Now-m.confirmedAt >= confirmTimeout:
+		return fmt.Sprintf("no majority has confirmed this Primary for %v", confirmTimeout)
 	}
 	return ""
 }
 
-// letGo stops the service and gives the role up. It does not end before all of that is done, so a node with a stale
+// stepStop stops the service and gives the role up. It does not end before all of that is done, so a node with a stale
 // mount never starts the service again.
-func (m *Machine) letGo(f *Facts, d *Decision) {
+func (m *Machine) stepStop(f *Facts, d *Decision) {
 	r, took := f.Resource, f.Now-m.since
 	if took >= f.StopTimeout {
 		m.Stuck = m.Phase.String() + " has not ended"
@@ -202,12 +202,12 @@ func (m *Machine) letGo(f *Facts, d *Decision) {
 	}
 	d.Reboot = f.RebootIfStuck && took >= f.StopTimeout+rebootPause
 	if m.Stuck != "" || !m.FailsEverywhere() || m.reasonToLeave(f) != "" {
-		m.turns.isRestart = false
+		m.failureState.isRestart = false
 	}
-	isBlocked := f.HasMounts && m.blockedAt != 0 && f.Now-m.blockedAt >= blockedPatience
-	cannotEndInOrder := m.Stuck != "" || isBlocked || r != nil && r.IsReplaced || f.Now-m.quorumAt >= quorumPatience
+	isBlocked := f.HasMounts && m.blockedAt != 0 && f.Now-m.blockedAt >= busyVolumeGrace
+	cannotEndInOrder := m.Stuck != "" || isBlocked || r != nil && r.IsReplaced || f.Now-m.quorumAt >= quorumGrace
 	// No program may outlast the role, because the next node starts its own. One that hangs would sit out the whole time-out.
-	mustEnd := cannotEndInOrder || r != nil && !r.IsPrimary || m.turns.failed.NeedsRestart && took >= hungPatience
+	mustEnd := cannotEndInOrder || r != nil && !r.IsPrimary || m.failureState.failed.NeedsRestart && took >= hungStopGrace
 	if m.job == StopUnits && mustEnd && f.Now >= m.killAt {
 		d.Kill, m.killAt = true, f.Now+killPause
 	}
@@ -249,14 +249,14 @@ func (m *Machine) Done(now time.Duration, err error) {
 		if job == Demote && m.blockedAt == 0 {
 			m.blockedAt = now
 		}
-	case m.Phase == Unmounting && m.turns.isRestart:
-		m.Phase, m.since, m.jobError, m.turns.isRestart = Mounting, now, "", false
+	case m.Phase == Unmounting && m.failureState.isRestart:
+		m.Phase, m.since, m.jobError, m.failureState.isRestart = Mounting, now, "", false
 	case m.Phase == Demoting:
 		m.Phase, m.Stuck, m.jobError, m.blockedAt = Standby, "", "", 0
-		m.standby = standby{since: now, retryAt: now + restPause}
+		m.standby = standby{since: now, retryAt: now + afterStopPause}
 	case m.Phase == Launching:
 		m.Phase, m.since = Running, now
 	default:
-		m.Phase, m.jobError, m.turns.failed = m.Phase+1, "", Condition{}
+		m.Phase, m.jobError, m.failureState.failed = m.Phase+1, "", Condition{}
 	}
 }

@@ -119,7 +119,7 @@ func TestStartAndStopInOrder(t *testing.T) {
 			t.Fatal("the address has lapsed")
 		}
 	}
-	n.facts.Wish = Leave
+	n.facts.Intent = Leave
 	if n.until(t, Unmounting); n.hasAddress() {
 		t.Fatal("the address outlasts the units")
 	}
@@ -138,8 +138,8 @@ func TestNodeThatMustNotStart(t *testing.T) {
 		"upgrade":       func(n *node) { n.resource.PrimaryReturns = true },
 		"replaced":      func(n *node) { n.resource.IsPrimary, n.resource.IsReplaced = true, true },
 		"no daemon":     func(n *node) { n.isSilent = true },
-		"paused":        func(n *node) { n.facts.Wish = Freeze },
-		"stopped":       func(n *node) { n.facts.Wish, n.resource.IsPrimary = Leave, true },
+		"paused":        func(n *node) { n.facts.Intent = Freeze },
+		"stopped":       func(n *node) { n.facts.Intent, n.resource.IsPrimary = Leave, true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode()
@@ -155,9 +155,9 @@ func TestFitterNodeTriesFirst(t *testing.T) {
 	for i, handicap := range []func(*node){
 		func(*node) {},
 		func(n *node) { n.resource.Rank = 1 },
-		func(n *node) { n.turns.count, n.standby.since = 1, n.facts.Now },
+		func(n *node) { n.failureState.count, n.standby.since = 1, n.facts.Now },
 		func(n *node) { n.resource.HasDisk = false },
-		func(n *node) { n.turns.count, n.standby.since = 2, n.facts.Now },
+		func(n *node) { n.failureState.count, n.standby.since = 2, n.facts.Now },
 	} {
 		n := newNode()
 		handicap(n)
@@ -172,7 +172,7 @@ func TestFitterNodeTriesFirst(t *testing.T) {
 func TestOldFailuresDoNotDelayAFailOver(t *testing.T) {
 	n := newNode()
 	n.fails = StartUnits
-	for range lastTurn - 1 {
+	for range maxFailovers - 1 {
 		n.until(t, Halting)
 		n.until(t, Standby)
 	}
@@ -182,7 +182,7 @@ func TestOldFailuresDoNotDelayAFailOver(t *testing.T) {
 	if took := n.until(t, Mounting); took > 3*tick {
 		t.Errorf("old failures delay a fail-over by %v", took)
 	}
-	if n.run(2 * provenHere); n.Failures != 0 {
+	if n.run(2 * stableHere); n.Failures != 0 {
 		t.Error("a service that runs keeps its failures")
 	}
 }
@@ -190,10 +190,10 @@ func TestOldFailuresDoNotDelayAFailOver(t *testing.T) {
 func TestIdlePrimaryWithoutQuorumLetsGo(t *testing.T) {
 	n := running(t)
 	n.resource.HasQuorum, n.resource.MayPromote = false, false
-	if n.run(addressHold); n.hasAddress() {
+	if n.run(addressTTL); n.hasAddress() {
 		t.Fatal("the address is still there")
 	}
-	n.run(quorumPatience)
+	n.run(quorumGrace)
 	if n.expectJobs(t, StopUnits, Unmount, Demote); !n.forced || n.Phase != Standby || n.Failures != 0 {
 		t.Fatalf("%+v", n)
 	}
@@ -205,7 +205,7 @@ func TestNothingMovesWithoutNeed(t *testing.T) {
 		"short outage": func(n *node) { n.resource.HasQuorum = false; n.run(4 * time.Second); n.resource.HasQuorum = true },
 		"new promoter": func(n *node) { n.Machine = Resume(n.facts.Now, Running, true) },
 		"stood still":  func(n *node) { n.facts.Now += time.Minute },
-		"paused":       func(n *node) { n.facts.Wish, n.facts.Condition.Failure = Freeze, "stopped"; n.run(time.Minute) },
+		"paused":       func(n *node) { n.facts.Intent, n.facts.Condition.Failure = Freeze, "stopped"; n.run(time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := running(t)
@@ -229,7 +229,7 @@ func TestReasonsToLeave(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := running(t)
 			cause(n)
-			if took := n.until(t, Standby); took > confirmPatience+time.Second {
+			if took := n.until(t, Standby); took > confirmTimeout+time.Second {
 				t.Fatalf("it has taken %v", took)
 			}
 			n.expectJobs(t, StopUnits, Unmount, Demote)
@@ -241,7 +241,7 @@ func TestStartThatHangsIsCancelled(t *testing.T) {
 	n := newNode()
 	n.hangs = StartUnits
 	n.until(t, Launching)
-	n.facts.Wish = Leave
+	n.facts.Intent = Leave
 	n.until(t, Standby)
 	n.expectJobs(t, Promote, Mount, StartUnits, StopUnits, Unmount, Demote)
 }
@@ -266,7 +266,7 @@ func TestEarlierFailureDoesNotDelayTheNextNode(t *testing.T) {
 func TestStopThatHangs(t *testing.T) {
 	for _, mayReboot := range []bool{false, true} {
 		n := running(t)
-		n.hangs, n.facts.Wish, n.facts.RebootIfStuck = StopUnits, Leave, mayReboot
+		n.hangs, n.facts.Intent, n.facts.RebootIfStuck = StopUnits, Leave, mayReboot
 		if n.run(n.facts.StopTimeout); n.forced || n.Stuck != "" || !n.hasAddress() {
 			t.Fatalf("before the time-out: %+v", n)
 		}
@@ -315,7 +315,7 @@ func TestAddressEndsBeforeASuccessorTakesIt(t *testing.T) {
 			case 2:
 				n.facts.Now += time.Duration(rapid.Int64Range(0, 4e9).Draw(t, "pause"))
 			case 3:
-				n.facts.Wish = Wish(rapid.IntRange(0, 3).Draw(t, "wish"))
+				n.facts.Intent = Intent(rapid.IntRange(0, 3).Draw(t, "wish"))
 			case 4:
 				if n.pending == NoJob {
 					n.Machine = Resume(n.facts.Now, n.Phase, n.hasAddress())
@@ -334,7 +334,7 @@ func TestAddressEndsBeforeASuccessorTakesIt(t *testing.T) {
 func TestABootWaitsForAnUnmetDisk(t *testing.T) {
 	n := newNode()
 	n.resource.HasUnmetDisk = true
-	if took := n.until(t, Mounting); took < meetingPause {
+	if took := n.until(t, Mounting); took < connectGrace {
 		t.Errorf("the node is promoted after %v", took)
 	}
 

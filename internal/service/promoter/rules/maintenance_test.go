@@ -7,15 +7,15 @@ import (
 
 func TestPausedStartLeavesTheUnitsToTheResume(t *testing.T) {
 	n := newNode()
-	n.facts.Wish, n.facts.DefersUnits = Take, true
+	n.facts.Intent, n.facts.DefersUnits = Take, true
 	n.run(10 * time.Second)
-	n.facts.Wish = Freeze
+	n.facts.Intent = Freeze
 	n.run(time.Minute)
 	n.expectJobs(t, Promote, Mount)
 	if !n.hasAddress() {
 		t.Error("the address has lapsed")
 	}
-	n.facts.Wish, n.facts.DefersUnits = Compete, false
+	n.facts.Intent, n.facts.DefersUnits = Compete, false
 	n.until(t, Running)
 	n.expectJobs(t, Promote, Mount, StartUnits)
 }
@@ -43,7 +43,7 @@ func TestHoldersAreKilledOnlyWhenTheRoleIsLost(t *testing.T) {
 		change func(*node)
 		want   bool
 	}{
-		"a move":                {func(n *node) { n.facts.Wish = Leave }, false},
+		"a move":                {func(n *node) { n.facts.Intent = Leave }, false},
 		"a successor":           {func(n *node) { n.resource.IsReplaced = true }, true},
 		"the daemon's demotion": {func(n *node) { n.resource.IsPrimary = false }, true},
 	} {

@@ -8,17 +8,17 @@ const (
 	rankPause     = 250 * time.Millisecond // It keeps two equal nodes from asking for the same votes at once.
 	disklessPause = 3 * time.Second        // A node with a disk has had several tries by then.
 	retryPause    = 300 * time.Millisecond // After a promotion that was refused.
-	meetingPause  = 5 * time.Second        // After a boot. A disk that was forced meanwhile has connected by then, if it can.
+	connectGrace  = 5 * time.Second        // After a boot. A disk that was forced meanwhile has connected by then, if it can.
 
 	// After a failure of the service a node waits for firstFailurePause, and twice as long after each further one. The
 	// pause counts from when it has let the service go, so a node whose failures lie further back tries next.
 	firstFailurePause = 2 * time.Second
 	lastFailurePause  = 128 * time.Second
 
-	// A node forgets its failures when the service has run on it for provenHere. Of a peer it knows only the role, and a
+	// A node forgets its failures when the service has run on it for stableHere. Of a peer it knows only the role, and a
 	// start may take long to fail.
-	provenHere      = time.Minute
-	provenElsewhere = 5 * time.Minute
+	stableHere      = time.Minute
+	stableElsewhere = 5 * time.Minute
 )
 
 // standby is what a node has seen of the Primaries.
@@ -31,10 +31,10 @@ type standby struct {
 	primarySince time.Duration
 }
 
-func (m *Machine) standBy(f *Facts, d *Decision) {
+func (m *Machine) stepStandby(f *Facts, d *Decision) {
 	r, s := f.Resource, &m.standby
 	m.watchPrimary(f)
-	isWanted := r != nil && r.IsFit && (f.Wish == Compete || f.Wish == Take)
+	isWanted := r != nil && r.IsFit && (f.Intent == Compete || f.Intent == Take)
 	if !isWanted || !r.IsPrimary && !r.MayPromote {
 		s.freeSince = 0
 		return
@@ -47,9 +47,9 @@ func (m *Machine) standBy(f *Facts, d *Decision) {
 	case r.IsPrimary && r.HasQuorum && !r.IsReplaced: // It makes no difference who has promoted this node.
 		m.standby = standby{}
 		m.enter(Mounting, f)
-	case r.IsPrimary, r.PrimaryReturns && f.Wish != Take:
-	case r.HasUnmetDisk && f.Now < m.upSince+meetingPause:
-	case f.Now >= max(s.retryAt, s.freeSince+precedence(f), m.pausesUntil(f)):
+	case r.IsPrimary, r.PrimaryReturns && f.Intent != Take:
+	case r.HasUnmetDisk && f.Now < m.upSince+connectGrace:
+	case f.Now >= max(s.retryAt, s.freeSince+startDelay(f), m.backoffEnd(f)):
 		m.begin(Promote, d)
 	}
 }
@@ -65,15 +65,15 @@ func (m *Machine) watchPrimary(f *Facts) {
 		}
 	case r.Primary != s.primary:
 		s.primary, s.primarySince = r.Primary, f.Now
-	case f.Now-s.primarySince >= provenElsewhere:
+	case f.Now-s.primarySince >= stableElsewhere:
 		m.ForgetFailures()
 	}
 }
 
-// precedence returns how long this node lets fitter ones go first.
-func precedence(f *Facts) time.Duration {
+// startDelay returns how long this node lets fitter ones go first.
+func startDelay(f *Facts) time.Duration {
 	r := f.Resource
-	if f.Wish == Take {
+	if f.Intent == Take {
 		return 0
 	}
 	pause := time.Duration(r.Rank) * rankPause
@@ -83,11 +83,11 @@ func precedence(f *Facts) time.Duration {
 	return pause
 }
 
-// pausesUntil returns the end of the pause that this node's failures have earned it.
-func (m *Machine) pausesUntil(f *Facts) time.Duration {
+// backoffEnd returns the end of the pause that this node's failures have earned it.
+func (m *Machine) backoffEnd(f *Facts) time.Duration {
 	isFailOver := f.Resource.PrimaryIsLost && m.standby.primary != "" // The service has not failed, so earlier failures do not delay it.
-	if m.turns.count == 0 || isFailOver || f.Wish == Take {
+	if m.failureState.count == 0 || isFailOver || f.Intent == Take {
 		return 0
 	}
-	return m.standby.since + precedence(f) + m.failurePause()
+	return m.standby.since + startDelay(f) + m.failurePause()
 }

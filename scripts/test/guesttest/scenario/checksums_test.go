@@ -73,19 +73,19 @@ func TestKernel_DiskWithChecksums(t *testing.T) {
 	steps(a, "new", "attach")
 	must(t, a.Do("primary", "--force"))
 	read, err := a.Read(pair.Span{From: at, Length: length})
-	if after := sealOn(t, a); err != nil || read != written || !before.IsDrawn() || !after.IsDrawn() || after == before {
+	if after := sealOn(t, a); err != nil || read != written || !before.IsActive() || !after.IsActive() || after == before {
 		t.Errorf("read %s, %v, and the kernel has written %s. The seal %x has become %x", read, err, written, before, after)
 	}
 }
 
-func sealOn(t *testing.T, n *pair.Node) md.Seal {
+func sealOn(t *testing.T, n *pair.Node) md.ChecksumEpoch {
 	t.Helper()
 	f, err := n.Lower().Store()
 	must(t, err)
 	defer f.Close()
 	size, err := f.Seek(0, io.SeekEnd)
 	must(t, err)
-	meta, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(size)})
+	meta, err := mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: uint64(size)})
 	must(t, err)
-	return meta.Super.Seal
+	return meta.Super.ChecksumEpoch
 }

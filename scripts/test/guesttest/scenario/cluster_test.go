@@ -47,13 +47,13 @@ type host struct {
 	t      *testing.T
 	minors []int // by volume; alice has 10, 11..., bob 20, 21...
 
-	program string // of the daemon
-	daemon  *lab.Proc
-	heir    bool      // another daemon took over from that one
-	next    bool      // it is of the other version
-	events  *lab.Proc // urbdsetup events2
-	watches int       // how many of them there were
-	heard   heard     // what the last of them said so far
+	program   string // of the daemon
+	daemon    *lab.Proc
+	successor bool      // another daemon took over from that one
+	next      bool      // it is of the other version
+	events    *lab.Proc // urbdsetup events2
+	watches   int       // how many of them there were
+	heard     heard     // what the last of them said so far
 }
 
 // program is the path of one of the programs under test.
@@ -217,7 +217,7 @@ func (c *cluster) configure(h *host, r resource) {
 // start runs the daemon and returns when it is ready.
 func (h *host) start() {
 	h.t.Helper()
-	h.heir, h.next = false, false
+	h.successor, h.next = false, false
 	h.daemon = h.StartDaemon(60*time.Second, "urbd", program(h.program), "--log-format", "console")
 	h.watch()
 }
@@ -258,7 +258,7 @@ func (h *host) load(d time.Duration, target string) *lab.Proc {
 // clear takes the resource down at the end of a test, so that no device is left
 // behind, whatever the test found.
 func (h *host) clear() {
-	if h.daemon == nil || !h.daemon.Running() && !h.heir {
+	if h.daemon == nil || !h.daemon.Running() && !h.successor {
 		return
 	}
 	_, err := h.Try(program("urbdadm"), "down", "all")

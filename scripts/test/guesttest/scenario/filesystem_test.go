@@ -40,7 +40,7 @@ func TestWrite_CutLinkAndFailOver(t *testing.T) {
 	c.b.Cut()
 	want += write("2-resynchronised")
 	c.each(func(h *host) { h.await("loss of the peer", lost) })
-	c.b.Mend()
+	c.b.Reconnect()
 	c.inSync()
 	want += write("3-replicated")
 

@@ -75,7 +75,7 @@ func TestKernel_MixedPair(t *testing.T) {
 			background := p.A.StartFio("load", load)
 			p.Cut()
 			must(t, p.Await(30*time.Second, "loss of the peer", func(a, b pair.State) bool { return !a.Linked() && !b.Linked() }))
-			p.Mend()
+			p.Reconnect()
 			background.Done(60 * time.Second)
 			inSync(t, p)
 			must(t, p.A.Do("secondary"))

@@ -11,7 +11,7 @@ import (
 
 // The lab itself, without urbd: what the other scenarios stand on.
 
-func TestLab_CutAndMend(t *testing.T) {
+func TestLab_CutAndHeal(t *testing.T) {
 	l := lab.New(t, lab.Options{Disks: -1})
 	a, b := l.Pair()
 	ping := func() error { _, err := a.Try("busybox", "ping", "-c", "1", "-W", "1", b.Addr); return err }
@@ -24,7 +24,7 @@ func TestLab_CutAndMend(t *testing.T) {
 	lab.Eventually(t, 30*time.Second, "first ping", ping)
 	b.Cut()
 	lab.Eventually(t, 30*time.Second, "silence after the cut", silent)
-	b.Mend()
+	b.Reconnect()
 	lab.Eventually(t, 30*time.Second, "ping after reconnecting", ping)
 	a.Unplug()
 	lab.Eventually(t, 30*time.Second, "silence without the cable", silent)

@@ -127,11 +127,11 @@ func (h *host) await(what string, ok func(*status) bool) *status {
 // awaitFor is await with a limit (scaled) of its own.
 func (h *host) awaitFor(limit time.Duration, what string, ok func(*status) bool) (s *status) {
 	h.t.Helper()
-	const patience = 2 * time.Second // at most between two looks
+	const timeout = 2 * time.Second // at most between two looks
 	var looked time.Time
 	err := errNotYet
 	lab.Eventually(h.t, limit, h.Name+": "+what, func() error {
-		if now := time.Now(); ok(h.told()) || now.Sub(looked) > patience {
+		if now := time.Now(); ok(h.told()) || now.Sub(looked) > timeout {
 			looked = now
 			if s, err = h.tryStatus(); err == nil && !ok(s) {
 				err = fmt.Errorf("%v", s)

@@ -110,7 +110,7 @@ func TestWrite_TLSKeysAndExpiry(t *testing.T) {
 		t.Errorf("after an upgrade that was refused:\n%s", text)
 	}
 	c.b.Run(program("urbd"), "upgrade", "--force")
-	c.b.heir = true
+	c.b.successor = true
 	c.a.await("loss of the peer", lost)
 	c.b.upgradeTo(program("urbd")) // a peer that is away is no reason
 	certify(c.b, 100*day)

@@ -78,7 +78,7 @@ func (h *host) upgrade() string {
 func (h *host) upgradeTo(path string) string {
 	h.t.Helper()
 	text := h.Run(program("urbd"), "upgrade", path)
-	h.heir = true
+	h.successor = true
 	h.watch()
 	return strings.TrimSpace(text)
 }

@@ -35,8 +35,8 @@ func (p *Pair) Slow(mbit int) {
 	p.lab().Loopback(lab.Netem{MBit: mbit})
 }
 
-// Mend undoes Cut and Slow.
-func (p *Pair) Mend() {
+// Reconnect undoes Cut and Slow.
+func (p *Pair) Reconnect() {
 	cut, slow := p.cut, p.slow
 	p.cut, p.slow = false, false
 	if cut && p.ofThree() {
@@ -47,10 +47,10 @@ func (p *Pair) Mend() {
 		return
 	}
 	if n := p.ownCable(); n != nil {
-		n.Mend()
+		n.Reconnect()
 		return
 	}
-	p.lab().MendLoopback()
+	p.lab().ReconnectLoopback()
 }
 
 func (p *Pair) ofThree() bool { return len(p.A.faces) > 1 }

@@ -115,7 +115,7 @@ func (c *Cluster) Settle(limit time.Duration) (s [][2]State, ok bool, err error)
 // cluster's name says. A daemon that cannot go down is replaced, which is an error all the same.
 func (c *Cluster) Down() error {
 	for _, p := range c.Pairs {
-		p.Mend()
+		p.Reconnect()
 	}
 	return c.Each(func(n *Node) error {
 		err := n.ForceDown()

@@ -185,7 +185,7 @@ func (n *Node) meta() (*mdfile.File, *os.File, error) {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err == nil {
 		var m *mdfile.File
-		if m, err = mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(size)}); err == nil {
+		if m, err = mdfile.Open(mdfile.Location{Device: f, Placement: md.Internal, Capacity: uint64(size)}); err == nil {
 			return m, f, nil
 		}
 	}

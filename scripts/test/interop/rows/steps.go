@@ -48,7 +48,7 @@ var pairSteps = map[string]func(*run, []string) (string, error){
 	"insync":  onPairs(func(_ *run, p *pair.Pair) error { return p.InSync(60 * time.Second) }),
 	"arrived": onPairs((*run).arrived),
 	"cut":     onPairs(func(_ *run, p *pair.Pair) error { p.Cut(); return nil }),
-	"mend":    onPairs(func(_ *run, p *pair.Pair) error { p.Mend(); return nil }),
+	"mend":    onPairs(func(_ *run, p *pair.Pair) error { p.Reconnect(); return nil }),
 	"churned": (*run).churned,
 	// unmarked waits until no node has a bit toward the other. Three kernels keep some for good.
 	"unmarked": onPairs(func(_ *run, p *pair.Pair) error {
@@ -276,7 +276,7 @@ func (r *run) setGeneration(n *pair.Node, args []string) (string, error) {
 func (r *run) crash(n *pair.Node, _ []string) (string, error) {
 	for _, p := range r.c.Among(n.Label) {
 		p.Cut()
-		defer p.Mend()
+		defer p.Reconnect()
 	}
 	image, err := n.Keep()
 	if err != nil {

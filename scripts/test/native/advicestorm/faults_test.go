@@ -69,13 +69,13 @@ func (s *site) repair(t *trouble) {
 
 // spoilFolder makes the file system of a machine's votes read-only, or fills it.
 func (s *site) spoilFolder(m *machine) *trouble {
-	what, spoil, mend := "read-only folder", "until mount -o remount,ro "+folder+"; do sleep 0.05; done", "mount -o remount,rw "+folder
+	what, spoil, heal := "read-only folder", "until mount -o remount,ro "+folder+"; do sleep 0.05; done", "mount -o remount,rw "+folder
 	isFull := s.r.IntN(2) == 0
 	if s.isWitness(m) { // It keeps its lock open for writing, which forbids a remount.
-		spoil, mend = "mount --bind -o ro "+folder+" "+folder, "umount --lazy "+folder
+		spoil, heal = "mount --bind -o ro "+folder+" "+folder, "umount --lazy "+folder
 	}
 	if isFull {
-		what, mend = "full folder", "rm "+folder+"/filler"
+		what, heal = "full folder", "rm "+folder+"/filler"
 		// The filler goes on until it is removed, because a file of the product may free a block at any time.
 		spoil = "cd " + folder + `; cat /dev/zero >filler || :
 			while test -e filler; do dd if=/dev/zero of=filler bs=4k oflag=append conv=notrunc,nocreat || sleep 0.5; done &>/dev/null </dev/null &`
@@ -88,7 +88,7 @@ func (s *site) spoilFolder(m *machine) *trouble {
 		}
 	}
 	run(spoil)
-	t.repair = func() { run(mend) }
+	t.repair = func() { run(heal) }
 	return t
 }
 

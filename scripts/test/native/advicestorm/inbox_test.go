@@ -20,8 +20,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/notify/news"
-	"github.com/urbd/urbd/internal/notify/teller"
+	"github.com/urbd/urbd/internal/notify/alerts"
+	"github.com/urbd/urbd/internal/notify/sender"
 )
 
 // Each machine has both servers on its own loopback, so no fault of the network keeps a message back.
@@ -50,7 +50,7 @@ type inbox struct {
 // take keeps a message that cannot be read, or has no news, as a piece that nothing explains.
 func (b *inbox) take(sender string, pieces []piece, err error) {
 	if err != nil || len(pieces) == 0 {
-		pieces = []piece{{change: news.Appeared, kind: "a message without news", reason: fmt.Sprint(err)}}
+		pieces = []piece{{change: alerts.Appeared, kind: "a message without news", reason: fmt.Sprint(err)}}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -111,7 +111,7 @@ func (s *site) speakSMTP(c *textproto.Conn, sender string) {
 }
 
 func readPost(body io.Reader) (pieces []piece, _ error) {
-	var m teller.Message
+	var m sender.Message
 	err := json.NewDecoder(body).Decode(&m)
 	for _, i := range m.News {
 		pieces = append(pieces, piece{change: i.Change, kind: i.Kind, about: i.About, reason: i.Reason, since: time.Unix(i.Since, 0)})
@@ -121,7 +121,7 @@ func readPost(body io.Reader) (pieces []piece, _ error) {
 
 var (
 	paragraph = regexp.MustCompile(`^(now|still|ended|came and went)? ?(?:WARNING|CRITICAL)?: (?:db )?(\S+)(?: \((.*)\))?\n +\w+: (.*)(?s:.*began: (.*))?`)
-	changes   = map[string]news.Change{"now": news.Worse, "still": news.Lasts, "ended": news.Ended, "came and went": news.Passed}
+	changes   = map[string]alerts.Change{"now": alerts.Worse, "still": alerts.Lasts, "ended": alerts.Ended, "came and went": alerts.Passed}
 )
 
 // readMail reads a mail as a person does.
@@ -136,9 +136,9 @@ func readMail(text []byte) (pieces []piece, _ error) {
 		if found == nil {
 			return nil, fmt.Errorf("the mail has the paragraph %q", text)
 		}
-		p := piece{change: cmp.Or(changes[found[1]], news.Appeared), kind: found[2], about: found[3], reason: found[4]}
+		p := piece{change: cmp.Or(changes[found[1]], alerts.Appeared), kind: found[2], about: found[3], reason: found[4]}
 		if found[5] == "" {
-			p.change = news.Happened
+			p.change = alerts.Happened
 		}
 		p.since, _ = time.Parse(time.DateTime+" MST", found[5]) // No trouble explains the zero time.
 		pieces = append(pieces, p)

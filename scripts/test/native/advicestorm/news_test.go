@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/notify/news"
+	"github.com/urbd/urbd/internal/notify/alerts"
 	"github.com/urbd/urbd/scripts/lab"
 )
 
@@ -16,7 +16,7 @@ import (
 type piece struct {
 	sender              string
 	at, since           time.Time
-	change              news.Change
+	change              alerts.Change
 	kind, about, reason string
 }
 
@@ -65,22 +65,22 @@ func judgeNews(all []piece, troubles []*trouble, path []string) (wrong error) {
 	last := map[string]piece{}
 	for _, p := range all {
 		topic := p.topic()
-		if p.change == news.Happened {
+		if p.change == alerts.Happened {
 			topic = p.reason // It has the number of the move.
 		}
 		earlier, isKnown := last[topic]
 		last[topic] = p
-		isRepeated := isKnown && (p.change == earlier.change || p.change == news.Appeared && earlier.change == news.Worse)
+		isRepeated := isKnown && (p.change == earlier.change || p.change == alerts.Appeared && earlier.change == alerts.Worse)
 		switch {
-		case isRepeated && p.change != news.Worse && !slices.ContainsFunc(troubles, func(t *trouble) bool { return t.hides(earlier, p) }):
+		case isRepeated && p.change != alerts.Worse && !slices.ContainsFunc(troubles, func(t *trouble) bool { return t.hides(earlier, p) }):
 			wrong = errors.Join(wrong, fmt.Errorf("%v\n\trepeats %v", p, earlier))
-		case p.change == news.Happened:
+		case p.change == alerts.Happened:
 			if len(path) == 0 || !slices.Contains(path[1:], p.about) {
 				wrong = errors.Join(wrong, fmt.Errorf("%v\n\tis no move of the service, which was on %v", p, path))
 			}
-		case p.change == news.Lasts, p.change != news.Appeared && !isKnown: // No site lives for a day, and no way fails.
+		case p.change == alerts.Lasts, p.change != alerts.Appeared && !isKnown: // No site lives for a day, and no way fails.
 			wrong = errors.Join(wrong, fmt.Errorf("%v\n\tfollows no earlier message", p))
-		case p.change != news.Appeared, slices.Contains(ofBusyHost, p.kind):
+		case p.change != alerts.Appeared, slices.Contains(ofBusyHost, p.kind):
 		case !slices.ContainsFunc(troubles, func(t *trouble) bool { return t.explains(p) }):
 			wrong = errors.Join(wrong, fmt.Errorf("%v\n\thas no cause", p))
 		}
@@ -94,7 +94,7 @@ func (b *inbox) believed() map[string]piece {
 	for _, p := range b.all() {
 		if p.change.IsEnd() {
 			delete(open, p.topic())
-		} else if p.change != news.Happened {
+		} else if p.change != alerts.Happened {
 			open[p.topic()] = p
 		}
 	}
@@ -124,7 +124,7 @@ func (s *site) awaitMoveTold() {
 			path := s.ledger.path()
 			told := path[0]
 			for _, p := range b.all() {
-				if p.change == news.Happened {
+				if p.change == alerts.Happened {
 					told = p.about
 				}
 			}
@@ -141,7 +141,7 @@ func (s *site) awaitMoveTold() {
 func (s *site) awaitEndsTold() {
 	s.t.Helper()
 	const longestCalm = 256 * period
-	lab.Eventually(s.t, longestCalm+patience, "the ends of all troubles", func() (open error) {
+	lab.Eventually(s.t, longestCalm+timeout, "the ends of all troubles", func() (open error) {
 		time.Sleep(time.Second) // Each look runs health on all nodes.
 		present := []string{"site-dark", "witness-folder"}
 		for _, m := range s.askable() {
@@ -168,20 +168,20 @@ func TestJudgeOfNews(t *testing.T) {
 	at := func(seconds int64) time.Time { return time.Unix(1000+seconds, 0) }
 	full := &trouble{sort: badFolder, names: []string{"beta"}, kinds: []string{"votes-unwritable"}, began: at(10), healed: at(20)}
 	cut := &trouble{sort: brokenLink, names: []string{"alpha", "beta"}, began: at(10), healed: at(20)}
-	says := func(sender string, change news.Change, about string, since int64) piece {
+	says := func(sender string, change alerts.Change, about string, since int64) piece {
 		return piece{sender: sender, at: at(since + 1), since: at(since), change: change, kind: "votes-unwritable", about: about}
 	}
-	told := says("alpha", news.Appeared, "beta", 11)
+	told := says("alpha", alerts.Appeared, "beta", 11)
 	for want, c := range map[string]struct {
 		news     []piece
 		troubles []*trouble
 	}{
-		"<nil>":      {[]piece{told, says("beta", news.Appeared, "beta", 12), says("beta", news.Ended, "beta", 12)}, []*trouble{full, cut}},
-		"repeats":    {[]piece{told, says("beta", news.Appeared, "beta", 12)}, []*trouble{full}},
-		"no cause":   {[]piece{says("alpha", news.Appeared, "gamma", 11)}, []*trouble{full}},
-		"has no":     {[]piece{says("alpha", news.Appeared, "beta", 5)}, []*trouble{full}},
-		"no earlier": {[]piece{says("alpha", news.Ended, "beta", 11)}, []*trouble{full}},
-		"is no move": {[]piece{says("alpha", news.Happened, "beta", 11)}, nil},
+		"<nil>":      {[]piece{told, says("beta", alerts.Appeared, "beta", 12), says("beta", alerts.Ended, "beta", 12)}, []*trouble{full, cut}},
+		"repeats":    {[]piece{told, says("beta", alerts.Appeared, "beta", 12)}, []*trouble{full}},
+		"no cause":   {[]piece{says("alpha", alerts.Appeared, "gamma", 11)}, []*trouble{full}},
+		"has no":     {[]piece{says("alpha", alerts.Appeared, "beta", 5)}, []*trouble{full}},
+		"no earlier": {[]piece{says("alpha", alerts.Ended, "beta", 11)}, []*trouble{full}},
+		"is no move": {[]piece{says("alpha", alerts.Happened, "beta", 11)}, nil},
 	} {
 		if got := fmt.Sprint(judgeNews(c.news, c.troubles, []string{"alpha"})); !strings.Contains(got, want) {
 			t.Errorf("the verdict is %q, and lacks %q", got, want)

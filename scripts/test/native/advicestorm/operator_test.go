@@ -35,7 +35,7 @@ func findingsOf(report health.NodeReport) (all []health.Finding) {
 // operate returns when health has nothing to say on any node but what is past, and the service writes.
 func (s *site) operate() {
 	s.t.Helper()
-	lab.Eventually(s.t, 2*patience, "a whole cluster by the advice of health", func() (complaints error) {
+	lab.Eventually(s.t, 2*timeout, "a whole cluster by the advice of health", func() (complaints error) {
 		time.Sleep(time.Second) // The operator's own pace.
 		for _, m := range s.askable() {
 			complaints = errors.Join(complaints, s.consult(m))
@@ -70,7 +70,7 @@ func (s *site) consult(m *machine) (complaints error) {
 	}
 	s.obey(report.Commands)
 	for _, f := range findingsOf(report) {
-		if f.Lately {
+		if f.IsRecent {
 			continue
 		}
 		complaints = errors.Join(complaints, fmt.Errorf("%s: %s: %s %s", m.Name, f.Kind, f.Reason, f.Next))

@@ -18,11 +18,11 @@ const (
 	withWitness    = "witness"
 	withTieBreaker = "tie-breaker"
 
-	db       = "db"
-	folder   = "/var/lib/urbd" // The witness has its folder below this one, so the same faults hit it.
-	ways     = " --mail ops@example.org --url-file /etc/hook"
-	period   = 500 * time.Millisecond // The servers look so often for news.
-	patience = 2 * time.Minute
+	db      = "db"
+	folder  = "/var/lib/urbd" // The witness has its folder below this one, so the same faults hit it.
+	ways    = " --mail ops@example.org --url-file /etc/hook"
+	period  = 500 * time.Millisecond // The servers look so often for news.
+	timeout = 2 * time.Minute
 )
 
 type machine = servicelab.Machine
@@ -124,7 +124,7 @@ func (s *site) note(format string, args ...any) {
 
 func (s *site) await(what string, look func() error) {
 	s.t.Helper()
-	lab.Eventually(s.t, patience, what, look)
+	lab.Eventually(s.t, timeout, what, look)
 }
 
 func (s *site) report() {

@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { native.Main(m) }
 
-const patience = 60 * time.Second
+const timeout = 60 * time.Second
 
 // deserter says that it is ready to take over, and ends when it has to.
 const deserter = `#!/bin/bash
@@ -49,9 +49,9 @@ func TestReplaced(t *testing.T) {
 				steps = steps[1:]
 			}
 		}
-		load.Done(patience)
+		load.Done(timeout)
 	}
-	if idle.Done(patience); strings.Contains(idle.Log(), "failed") {
+	if idle.Done(timeout); strings.Contains(idle.Log(), "failed") {
 		t.Error(idle.Log())
 	}
 	b.Await("equal disks", (*native.Status).Synced)
@@ -66,7 +66,7 @@ func TestCrash(t *testing.T) {
 	a.Run("urbdadm", "primary", native.Resource)
 	qemu := a.Start("qemu-io", "qemu-io", "--image-opts", "driver=nbd,reconnect-delay=30,server.type=unix,server.path=/run/urbd/nbd/by-res/"+native.Resource+"/0",
 		"-c", "write -P 7 0 1M", "-c", "sleep 1000", "-c", "read -P 7 0 1M", "-c", "write -P 8 1M 1M")
-	lab.Eventually(t, patience, "a client", func() error {
+	lab.Eventually(t, timeout, "a client", func() error {
 		if text := a.Run("urbdadm", "status", native.Resource); !strings.Contains(text, "open:yes") {
 			return errors.New(text)
 		}
@@ -74,7 +74,7 @@ func TestCrash(t *testing.T) {
 	})
 	a.Kill()
 	a.Boot()
-	if qemu.Done(patience); strings.Contains(qemu.Log(), "failed") {
+	if qemu.Done(timeout); strings.Contains(qemu.Log(), "failed") {
 		t.Error(qemu.Log())
 	}
 }

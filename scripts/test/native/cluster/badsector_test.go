@@ -74,8 +74,8 @@ func (v patterned) awaitNoBadSector() {
 	}
 }
 
-// isMended waits until no disk has a bad sector, and checks that all disks have the pattern, and that none was given up.
-func (v patterned) isMended() {
+// isRepaired waits until no disk has a bad sector, and checks that all disks have the pattern, and that none was given up.
+func (v patterned) isRepaired() {
 	v.Helper()
 	v.awaitNoBadSector()
 	v.c.InSync()
@@ -111,13 +111,13 @@ func TestBadSector_OfAnApplicationsRead(t *testing.T) {
 			v := withPattern(t, c)
 			v.spoil(c.Nodes[0], 70_000)
 			v.reads(70_000)
-			v.isMended()
+			v.isRepaired()
 
 			// Both disks fail this read, but the block can be put together from their sectors.
 			v.spoil(c.Nodes[0], 8192)
 			v.spoil(c.Nodes[1], 8192+1024)
 			v.reads(8192)
-			v.isMended()
+			v.isRepaired()
 		})
 	}
 }
@@ -131,7 +131,7 @@ func TestBadSector_OfAVerify(t *testing.T) {
 			v.spoil(c.Nodes[0], 100_000)
 			v.spoil(c.Nodes[1], 1_500_000)
 			c.Nodes[1].Run("urbdadm", "verify", r0+":"+c.Nodes[0].Name)
-			v.isMended()
+			v.isRepaired()
 		})
 	}
 }
@@ -187,7 +187,7 @@ func TestBadSector_OnTheLastGoodDisk(t *testing.T) {
 			if err := v.client.Do(native.Write, 0, lost, blockAt(lost)); err != nil {
 				t.Fatal(err)
 			}
-			v.isMended()
+			v.isRepaired()
 		})
 	}
 }
@@ -223,7 +223,7 @@ func TestBadSector_OfAResync(t *testing.T) {
 }
 
 // A disk that does not read back what was written is given up, be it the Primary's or a Secondary's.
-func TestBadSector_ThatCannotBeMended(t *testing.T) {
+func TestBadSector_ThatCannotBeRepaired(t *testing.T) {
 	c := three(t, native.Options{Faults: true, More: majority, Net: "verify-alg sha256;"})
 	a, b := c.Nodes[0], c.Nodes[1]
 	v := withPattern(t, c)

@@ -56,10 +56,10 @@ func TestBalancedPathsChange(t *testing.T) {
 	if log := a.Daemon().Log(); strings.Contains(log, "from=Connected") {
 		t.Errorf("a path that came or went has cost the connection:\n%s", log)
 	}
-	mend := block(c, func(n *native.Node) string { return n.Addr })
+	heal := block(c, func(n *native.Node) string { return n.Addr })
 	spread(c, 1)
 	refuses(t, a, "in use", "urbdsetup", "del-path", r0, "1", v6(a), v6(b))
-	mend()
+	heal()
 	spread(c, 2)
 	c.Compare(&load, a, native.Minor(0, 0))
 }

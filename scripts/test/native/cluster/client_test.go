@@ -98,7 +98,7 @@ func TestForceSecondary(t *testing.T) {
 	load.Start(b, native.Minor(1, 0), 1)
 	load.Await(t)
 	load.End(t)
-	a.Mend()
+	a.Reconnect()
 	a.Await("its demotion", func(s *native.Status) bool { return s.Role == "Secondary" })
 	if <-answer == nil {
 		t.Error("a write without quorum was answered as done")

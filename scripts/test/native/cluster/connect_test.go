@@ -62,9 +62,9 @@ func unbroken(t *testing.T, c *native.Cluster) {
 
 // hold keeps back a packet of a node, and what follows it on its stream, until mend. held
 // waits until it was sent. The cluster needs 'tls no', or the packet cannot be recognised.
-func hold(t *testing.T, n *native.Node, volume uint16, code wire.Code) (held, mend func()) {
+func hold(t *testing.T, n *native.Node, volume uint16, code wire.Code) (held, heal func()) {
 	const magic100 = 0x8620ec20
-	hit, mend := n.Wire().Lose(binary.BigEndian.AppendUint64(nil, magic100<<32|uint64(volume)<<16|uint64(code)))
+	hit, heal := n.Wire().Lose(binary.BigEndian.AppendUint64(nil, magic100<<32|uint64(volume)<<16|uint64(code)))
 	return func() {
 		t.Helper()
 		select {
@@ -72,7 +72,7 @@ func hold(t *testing.T, n *native.Node, volume uint16, code wire.Code) (held, me
 		case <-time.After(lab.Scale(30 * time.Second)):
 			t.Fatalf("%s sends no %v", n.Name, code)
 		}
-	}, mend
+	}, heal
 }
 
 func TestScenario_connect(t *testing.T) {
@@ -122,13 +122,13 @@ func TestScenario_connect_abort(t *testing.T) {
 	a.Run("urbdadm", "disconnect", r0)
 	b.Await("the leave of alpha", apart(a))
 	d.Await("the leave of alpha", apart(a))
-	held, mend := hold(t, a, wire.VolumeNone, wire.PTwoPCCommit)
+	held, heal := hold(t, a, wire.VolumeNone, wire.PTwoPCCommit)
 	a.Run("urbdadm", "connect", r0+":"+b.Name)
 	held()
 	a.Cut()
 	d.RunFor(20*time.Second, "urbdadm", "primary", r0)
-	mend()
-	a.Mend()
+	heal()
+	a.Reconnect()
 	a.Run("urbdadm", "adjust", r0)
 	replicates(t, c, 2)
 }

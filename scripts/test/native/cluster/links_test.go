@@ -74,7 +74,7 @@ func TestPeerLost(t *testing.T) {
 	if s := a.Status(); s.Peers[b.Name].State != "Connected" {
 		t.Errorf("the other peer was lost, too: %v", s)
 	}
-	d.Mend()
+	d.Reconnect()
 	c.InSync()
 }
 
@@ -117,7 +117,7 @@ func TestQuorum(t *testing.T) {
 			b.Run("urbdadm", "primary", native.Resource)
 			_ = volume.Close() // or the device would be in use
 			a.Run("urbdsetup", "secondary", "--force", native.Resource)
-			a.Mend()
+			a.Reconnect()
 			c.InSync()
 		})
 	}

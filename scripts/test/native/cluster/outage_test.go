@@ -37,7 +37,7 @@ func cutFor(n *native.Node, d time.Duration) time.Duration {
 	begin := time.Now()
 	n.Cut()
 	time.Sleep(d - time.Since(begin)) // This is the length of the fault. Nothing is waited for.
-	n.Mend()
+	n.Reconnect()
 	return time.Since(begin)
 }
 

@@ -47,7 +47,7 @@ func over(c *native.Cluster, end func(*native.Node) string) {
 
 // block loses all that a pair sends to some addresses of each other, without a word, until
 // mend is called.
-func block(c *native.Cluster, addr func(*native.Node) string) (mend func()) {
+func block(c *native.Cluster, addr func(*native.Node) string) (heal func()) {
 	neighbours := func(verb string, more ...string) {
 		for i, n := range c.Nodes {
 			n.Run(append([]string{"ip", "neighbour", verb, addr(c.Nodes[1-i]), "dev", "eth0"}, more...)...)
@@ -95,7 +95,7 @@ func TestScenario_multi_path(t *testing.T) {
 	} {
 		load.Await(t)
 		was := []string{a.Status().Peers[b.Name].Path, b.Status().Peers[a.Name].Path}
-		mend := block(c, move.dead)
+		heal := block(c, move.dead)
 		a.Await("loss of the path", func(s *native.Status) bool { return s.Peers[b.Name].Path != was[0] })
 		first := time.Now()
 		b.Await("loss of the path", func(s *native.Status) bool { return s.Peers[a.Name].Path != was[1] })
@@ -106,7 +106,7 @@ func TestScenario_multi_path(t *testing.T) {
 			t.Errorf("fail-over took %v, ping-timeout is %v", took, pingTimeout)
 		}
 		c.InSync()
-		mend()
+		heal()
 	}
 	load.End(t)
 	c.Compare(&load, a, native.Minor(0, 0))

@@ -18,8 +18,8 @@ import (
 func TestMain(m *testing.M) { native.Main(m) }
 
 const (
-	r0       = native.Resource
-	patience = 30 * time.Second
+	r0      = native.Resource
+	timeout = 30 * time.Second
 )
 
 // Commands that start a program as a container would.
@@ -57,7 +57,7 @@ func children(pid int) (all []int) {
 // onlyChild waits until a process has one child, which is not the one named by but.
 func onlyChild(t *testing.T, pid, but int) (child int) {
 	t.Helper()
-	lab.Eventually(t, patience, fmt.Sprint("one child of process ", pid), func() error {
+	lab.Eventually(t, timeout, fmt.Sprint("one child of process ", pid), func() error {
 		all := children(pid)
 		if len(all) != 1 || all[0] == but {
 			return fmt.Errorf("it has %v", all)
@@ -70,12 +70,12 @@ func onlyChild(t *testing.T, pid, but int) (child int) {
 
 func succeeds(t *testing.T, n *native.Node, args ...string) {
 	t.Helper()
-	lab.Eventually(t, patience, strings.Join(args, " "), func() error { _, err := n.Try(args...); return err })
+	lab.Eventually(t, timeout, strings.Join(args, " "), func() error { _, err := n.Try(args...); return err })
 }
 
 func says(t *testing.T, p *lab.Proc, text string, times int) {
 	t.Helper()
-	lab.Eventually(t, patience, fmt.Sprintf("%d times %q", times, text), func() error {
+	lab.Eventually(t, timeout, fmt.Sprintf("%d times %q", times, text), func() error {
 		if log := p.Log(); strings.Count(log, text) != times {
 			return fmt.Errorf("%s", log)
 		}
@@ -131,7 +131,7 @@ func TestToolsInContainers(t *testing.T) {
 func TestToolsDuringUpgrades(t *testing.T) {
 	a := native.New(t, native.Options{Nodes: []string{"alpha"}}).Nodes[0]
 	tools := a.Start("tools", "unshare", "--net", "sh", "-c", "until [ -e /run/enough ]; do urbdsetup role r0; done; true")
-	lab.Eventually(t, patience, "the first answer", func() error {
+	lab.Eventually(t, timeout, "the first answer", func() error {
 		if tools.Log() == "" {
 			return os.ErrNotExist
 		}
@@ -141,7 +141,7 @@ func TestToolsDuringUpgrades(t *testing.T) {
 		a.Upgrade()
 	}
 	a.Run("touch", "/run/enough")
-	tools.Done(patience)
+	tools.Done(timeout)
 	says(t, tools, "Could not connect", 0) // On a busy machine a dump may be told to ask again.
 }
 
@@ -188,7 +188,7 @@ func TestEventsGoOn(t *testing.T) {
 			says(t, l, wrong, 0)
 		}
 	}
-	if code := brief.Wait(patience); code != 121 {
+	if code := brief.Wait(timeout); code != 121 {
 		t.Errorf("without a timeout: exit code %d", code)
 	}
 
@@ -230,7 +230,7 @@ func TestFirstProcess(t *testing.T) {
 	if err := syscall.Kill(first, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	a.Daemon().Done(patience)
+	a.Daemon().Done(timeout)
 	says(t, a.Daemon(), "all is closed", 2)
 	a.Fails("urbd", "probe", "live")
 
@@ -278,7 +278,7 @@ func TestHandlersDisabled(t *testing.T) {
 	events := b.Start("events", "urbdsetup", "events2")
 	says(t, events, "exists -", 1)
 	b.Run("urbdadm", "invalidate", r0)
-	lab.Eventually(t, patience, "the resync", func() error {
+	lab.Eventually(t, timeout, "the resync", func() error {
 		if log := events.Log(); !strings.Contains(log, "replication:SyncTarget") {
 			return fmt.Errorf("%s", log)
 		}
@@ -332,7 +332,7 @@ func TestAbandonedNetwork(t *testing.T) {
 		t.Fatalf("a path from another namespace: %v: %s", err, out)
 	}
 	pod.End()
-	lab.Eventually(t, patience, "the path is removed", func() error {
+	lab.Eventually(t, timeout, "the path is removed", func() error {
 		if out := a.Run("urbdsetup", "events2", "--now", r0); strings.Contains(out, ":7001") || !strings.Contains(out, "conn-name:pod connection:StandAlone") {
 			return fmt.Errorf("%s", out)
 		}

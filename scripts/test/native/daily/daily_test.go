@@ -18,7 +18,7 @@ const (
 	r0         = native.Resource
 	diskMB     = 16
 	confFile   = "/etc/urbd.conf"
-	patience   = 30 * time.Second
+	timeout    = 30 * time.Second
 	fastResync = "c-plan-ahead 0; resync-rate 100M;"
 )
 
@@ -71,7 +71,7 @@ func refused(t *testing.T, n *native.Node, line, want string) {
 		t.Fatalf("%s: %s does not say %q:\n%s", n.Name, line, want, o.Stderr)
 	}
 	t.Logf("%s# %s\n%s", n.Name, line, o.Stderr)
-	lab.Eventually(t, patience, n.Name+": the state before "+line, func() error { // A connection may have to come back.
+	lab.Eventually(t, timeout, n.Name+": the state before "+line, func() error { // A connection may have to come back.
 		if now := picture(n); now != before {
 			return fmt.Errorf("it was\n%s\nand is\n%s", before, now)
 		}

@@ -204,7 +204,7 @@ func TestAdjustAsksThePrimary(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: diskMB, Disk: fastResync, More: "options { quorum majority; }"})
 	a, b, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	says := func(word string) {
-		lab.Eventually(t, patience, "the Primary's word", func() error {
+		lab.Eventually(t, timeout, "the Primary's word", func() error {
 			if status := b.Shell("urbdsetup status --json"); !strings.Contains(status, `"quorum-without-this-node": "`+word) {
 				return errors.New(status)
 			}
@@ -241,7 +241,7 @@ func TestPrimaryNeedsANodeWithoutQuorum(t *testing.T) {
 	dead.Kill()
 	misses(b, dead)
 	adm(c.Nodes[2], "disconnect r0:beta")
-	lab.Eventually(t, patience, "the Primary's word to a node without quorum", func() error {
+	lab.Eventually(t, timeout, "the Primary's word to a node without quorum", func() error {
 		status := b.Shell("urbdsetup status --json")
 		if !strings.Contains(status, `"quorum-without-this-node": "lost"`) || !strings.Contains(status, `"quorum": false`) {
 			return errors.New(status)
@@ -301,7 +301,7 @@ func TestUpCanBeRepeated(t *testing.T) {
 	a.Shell("urbdadm down r0; mkfs.ext2 -q -F -E nodiscard " + a.Disk(0).Path + " 12M; urbdadm up r0")
 	refused(t, a, "resize --size=8M r0", "does not fit")
 	adm(a, "resize --yes --size=8M r0")
-	if o, err := a.Exec(patience, "", "urbdadm", "resize", "--size=1G", r0); err != nil || !strings.Contains(o.Stderr, "that were asked for") {
+	if o, err := a.Exec(timeout, "", "urbdadm", "resize", "--size=1G", r0); err != nil || !strings.Contains(o.Stderr, "that were asked for") {
 		t.Errorf("a size that the disk does not have: %v\n%s", err, o.Stderr)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // remarks runs a command, and demands its exit code and a text on standard error. If want is "", there must be none.
 func remarks(t *testing.T, n *native.Node, line string, code int, want string) (stdout string) {
 	t.Helper()
-	o, err := n.Exec(patience, "", command(n, line)...)
+	o, err := n.Exec(timeout, "", command(n, line)...)
 	if err != nil || o.Status != code || !strings.Contains(strings.Join(strings.Fields(o.Stderr), " "), want) || want == "" && o.Stderr != "" {
 		t.Fatalf("%s# %s: %+v, %v; want the exit code %d and %q", n.Name, line, o, err, code, want)
 	}
@@ -43,14 +43,14 @@ func TestRemarks(t *testing.T) {
 
 	misses(a, b)
 	wait := a.Start("wait-sync", "urbdadm", "wait-sync", "r0")
-	lab.Eventually(t, patience, "a word from wait-sync", func() error {
+	lab.Eventually(t, timeout, "a word from wait-sync", func() error {
 		if text := wait.Log(); !strings.Contains(text, "waiting for beta to connect") {
 			return fmt.Errorf("it has said %q", text)
 		}
 		return nil
 	})
 	adm(a, "disconnect r0")
-	wait.Done(patience)
+	wait.Done(timeout)
 	remarks(t, a, "wait-sync r0", 0, "the connection to beta is StandAlone, so it was not waited for")
 
 	if log := a.Daemon().Log(); strings.Count(log, "peer_name=beta peer_node_id=1") != strings.Count(log, "peer_node_id=") || !strings.Contains(log, "peer_name=beta") {
@@ -63,7 +63,7 @@ func TestDoctorEndsBesideAHungDisk(t *testing.T) {
 	a := native.New(t, native.Options{Nodes: []string{"alpha"}, DiskMB: diskMB, Down: true, Faults: true}).Nodes[0]
 	a.Disk(0).Fault().Set(fault.DiskFault{Hang: true})
 	defer a.Disk(0).Heal()
-	o, err := a.Exec(patience, "", "sh", "-c", `{ urbdadm doctor; echo "exit code $?"; } 2>&1 | cat`)
+	o, err := a.Exec(timeout, "", "sh", "-c", `{ urbdadm doctor; echo "exit code $?"; } 2>&1 | cat`)
 	if text := strings.Join(strings.Fields(o.Stdout), " "); err != nil || !strings.Contains(text, "does not answer within 5s") || !strings.HasSuffix(text, "exit code 2") {
 		t.Errorf("%+v, %v", o, err)
 	}

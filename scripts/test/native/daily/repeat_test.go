@@ -136,7 +136,7 @@ func (r repetition) try(t *testing.T, n *native.Node, state func(*native.Node) s
 		return err
 	}
 	var want string
-	lab.Eventually(t, patience, r.line+": a state that lasts", func() error {
+	lab.Eventually(t, timeout, r.line+": a state that lasts", func() error {
 		if want = state(n); passing.MatchString(want) {
 			return errors.New(want)
 		}
@@ -154,7 +154,7 @@ func (r repetition) try(t *testing.T, n *native.Node, state func(*native.Node) s
 		} else if _, err := n.Try(command(n, r.line)...); err != nil {
 			return fmt.Errorf("after %d of %d steps: %w", done, steps, err)
 		}
-		lab.Eventually(t, patience, fmt.Sprintf("%s, repeated after %d of %d steps", r.line, done, steps), func() error {
+		lab.Eventually(t, timeout, fmt.Sprintf("%s, repeated after %d of %d steps", r.line, done, steps), func() error {
 			if now := state(n); now != want {
 				return fmt.Errorf("it leads to\n%s\ninstead of\n%s", now, want)
 			}

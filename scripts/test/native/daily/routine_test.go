@@ -130,7 +130,7 @@ func TestRenamedPeerStaysInEvents(t *testing.T) {
 func TestReplacedNodeKeepsNoVote(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, DiskMB: diskMB, Down: true, Disk: fastResync,
 		Connections: "connection-mesh { hosts alpha beta gamma; }", More: "options { quorum majority; quorum-minimum-redundancy majority; on-no-quorum io-error; }"})
-	a, b, dead, heir := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
+	a, b, dead, successor := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
 	c.Each(func(n *native.Node) { adm(n, "create-md --force --no-checksums --max-peers=7 r0") })
 	c.Nodes = []*native.Node{a, b, dead}
 	c.Each(func(n *native.Node) { adm(n, "up r0") })
@@ -139,7 +139,7 @@ func TestReplacedNodeKeepsNoVote(t *testing.T) {
 	c.InSync()
 	adm(a, "primary r0")
 	c.Each(func(n *native.Node) {
-		lab.Eventually(t, patience, n.Name+": a record", func() error {
+		lab.Eventually(t, timeout, n.Name+": a record", func() error {
 			_, err := n.Try("sh", "-c", `urbdsetup status --json | grep '"promise": *"urbd"'`)
 			return err
 		})
@@ -150,21 +150,21 @@ func TestReplacedNodeKeepsNoVote(t *testing.T) {
 	misses(a, dead)
 	misses(b, dead)
 
-	c.Nodes = []*native.Node{b, heir, a}
+	c.Nodes = []*native.Node{b, successor, a}
 	for _, n := range c.Nodes {
 		edit(t, n, `(?s)on gamma \{.*?\n\}\n`, "", `hosts alpha beta gamma`, `hosts alpha beta delta`)
 		adm(n, "adjust r0")
 	}
-	sees(a, heir, "UpToDate")
-	sees(b, heir, "UpToDate")
+	sees(a, successor, "UpToDate")
+	sees(b, successor, "UpToDate")
 
 	t.Log("delta gets another node id, and hears of that last")
-	for _, n := range []*native.Node{a, b, heir} {
+	for _, n := range []*native.Node{a, b, successor} {
 		edit(t, n, `node-id 3`, `node-id 9`)
 		adm(n, "adjust r0")
 	}
-	sees(a, heir, "UpToDate")
-	sees(b, heir, "UpToDate")
+	sees(a, successor, "UpToDate")
+	sees(b, successor, "UpToDate")
 	adm(b, "may-stop --wait")
 	b.Kill()
 	misses(a, b)

@@ -26,7 +26,7 @@ func TestBeforeFirstContact(t *testing.T) {
 	writer := client.Start("writer", "qemu-io", "-f", "raw", "-c", "write -P 7 14M 1M", "-c", "read -P 7 14M 1M", client.URI(native.Minor(1, 0)))
 	said(t, client, "open:yes", "urbdadm", "status", r0)
 	c.Nodes[0].Run("urbdadm", "up", r0)
-	writer.Done(patience)
+	writer.Done(timeout)
 }
 
 // setBlock changes the logical block of a node's disk, which is not in use.

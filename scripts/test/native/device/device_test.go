@@ -19,7 +19,7 @@ const (
 	r0       = native.Resource
 	diskMB   = 16
 	dataSize = (diskMB - 1) << 20 // at least
-	patience = 30 * time.Second
+	timeout  = 30 * time.Second
 
 	fastResync = "c-plan-ahead 0; resync-rate 200M; c-min-rate 0;"
 )
@@ -44,7 +44,7 @@ func withClient(t *testing.T, servers int, o native.Options) (c *native.Cluster,
 func shows(t *testing.T, c *native.Cluster, node int, words string) {
 	t.Helper()
 	n := c.Nodes[node]
-	lab.Eventually(t, patience, n.Name+": "+words, func() error {
+	lab.Eventually(t, timeout, n.Name+": "+words, func() error {
 		text, err := n.Try("nbdinfo", "--list", "--no-content", n.URI(native.Minor(node, 0)))
 		if !strings.Contains(text, words) {
 			return fmt.Errorf("%v: %s", err, text)
@@ -56,7 +56,7 @@ func shows(t *testing.T, c *native.Cluster, node int, words string) {
 // said waits until the output of a command has some words.
 func said(t *testing.T, n *native.Node, words string, args ...string) {
 	t.Helper()
-	lab.Eventually(t, patience, n.Name+": "+words, func() error {
+	lab.Eventually(t, timeout, n.Name+": "+words, func() error {
 		if text := n.Run(args...); !strings.Contains(text, words) {
 			return errors.New(text)
 		}

@@ -35,7 +35,7 @@ func TestScenario_interrupt_detach(t *testing.T) {
 	detach := a.Start("detach", "urbdsetup", "detach", "10")
 	said(t, a, "124", "sh", "-c", "timeout 2 urbdsetup resource-options r0; echo $?") // it keeps others waiting
 	detach.Signal(syscall.SIGINT)
-	if detach.Wait(patience) == 0 {
+	if detach.Wait(timeout) == 0 {
 		t.Error("a detach that was interrupted ended well")
 	}
 	a.Run("urbdadm", "resource-options", r0)

@@ -38,7 +38,7 @@ func (m *image) do(verb string, n int, meanwhile func()) {
 	must(m.t, err)
 	meanwhile()
 	m.done++
-	lab.Eventually(m.t, patience, verb, func() error {
+	lab.Eventually(m.t, timeout, verb, func() error {
 		log := m.qemu.Log()
 		if strings.Contains(log, "failed") {
 			m.t.Fatal(log)
@@ -78,7 +78,7 @@ func TestImageOutlivesServers(t *testing.T) {
 		m.do("read", n, func() {})
 	}
 	must(t, m.say.Close())
-	m.qemu.Done(patience)
+	m.qemu.Done(timeout)
 	client.Run("qemu-img", "check", "-f", "qcow2", uri)
 	for _, n := range servers[1:] {
 		lab.SameData(t, servers[0].Disk(0), n.Disk(0), dataSize)

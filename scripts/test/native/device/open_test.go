@@ -35,10 +35,10 @@ func TestScenario_autopromote(t *testing.T) {
 	tells(b, `"peer-role": "Primary"`)
 	a.Cut()
 	begin := time.Now()
-	heir, err := native.Dial(b.Socket(native.Minor(1, 0)))
+	successor, err := native.Dial(b.Socket(native.Minor(1, 0)))
 	must(t, err)
-	defer heir.Close()
-	must(t, heir.Do(native.Write, native.FUA, 0, make([]byte, 4096)))
+	defer successor.Close()
+	must(t, successor.Do(native.Write, native.FUA, 0, make([]byte, 4096)))
 	took := time.Since(begin)
 	if t.Logf("first write after %v", took); took > pingTimeout+lab.Scale(time.Second) {
 		t.Errorf("ping-timeout is %v", pingTimeout)
@@ -54,7 +54,7 @@ func TestWaitingWriterHoldsNothingOpen(t *testing.T) {
 		writer := b.Start("writer before "+verb, "qemu-io", "-f", "raw", "-c", "write 0 4k", b.URI(native.Minor(1, 0)))
 		said(t, b, `"open": true`, "urbdsetup", "status", "--json")
 		b.Run("urbdadm", verb, r0)
-		if status := writer.Wait(patience); status == 0 || !strings.Contains(writer.Log(), "being demoted or taken away") {
+		if status := writer.Wait(timeout); status == 0 || !strings.Contains(writer.Log(), "being demoted or taken away") {
 			t.Errorf("after %s the writer has exited with %d, and has said: %s", verb, status, writer.Log())
 		}
 	}

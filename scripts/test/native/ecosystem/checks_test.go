@@ -11,12 +11,12 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-const patience = 2 * time.Minute
+const timeout = 2 * time.Minute
 
 // says waits until a command succeeds, and prints a text or does not.
 func says(t *testing.T, n *native.Node, text string, want bool, command ...string) {
 	t.Helper()
-	lab.Eventually(t, patience, fmt.Sprintf("%s says %q: %v", command[0], text, want), func() error {
+	lab.Eventually(t, timeout, fmt.Sprintf("%s says %q: %v", command[0], text, want), func() error {
 		out, err := n.Try(command...)
 		if err == nil && strings.Contains(out, text) != want {
 			return fmt.Errorf("it says\n%s", out)

@@ -48,7 +48,7 @@ func TestReactor_Questions(t *testing.T) {
 	a.Run("drbdsetup", "secondary", "--force", "r0")
 	b.Await("its turn", func(s *native.Status) bool { return s.MayPromote == "yes" })
 	b.Run("drbdsetup", "primary", "r0")
-	a.Mend()
+	a.Reconnect()
 	c.InSync()
 	b.Run("drbdsetup", "secondary", "r0")
 	a.Await("its turn again", func(s *native.Status) bool { return s.MayPromote == "yes" })
@@ -66,7 +66,7 @@ func TestReactor_NextDaemon(t *testing.T) {
 		c.InSync()
 		a.Await("its role", func(s *native.Status) bool { return s.Role == "Primary" })
 		do(t, a, native.Minor(0, 0), native.Write, 0, make([]byte, 4096<<i))
-		lab.Eventually(t, patience, "news of this daemon", func() error {
+		lab.Eventually(t, timeout, "news of this daemon", func() error {
 			if log := events.Log(); !strings.Contains(log, fmt.Sprintf(" written:%d ", 4<<i)) {
 				return fmt.Errorf("%s", log)
 			}

@@ -185,7 +185,7 @@ func (l *linstor) remove(gone *satellite) {
 	gone.Run("drbdsetup", "down", "r0")
 	gone.Run("rm", resFile)
 	gone.Fails("drbdsetup", "status", "r0")
-	lab.Eventually(l.t, patience, "events of "+gone.Name, func() error { return allDestroyed(gone.events.Log()) })
+	lab.Eventually(l.t, timeout, "events of "+gone.Name, func() error { return allDestroyed(gone.events.Log()) })
 	for _, s := range l.members() {
 		s.Run("drbdsetup", "del-peer", "r0", strconv.Itoa(gone.id))
 		if s.disk {

@@ -13,7 +13,7 @@ type loss struct {
 
 // Lose drops every packet from the node that has some bytes in it, until mend is called:
 // a TCP stream hangs at that point, and goes on then. hit is closed at the first.
-func (p *Port) Lose(pattern []byte) (hit <-chan struct{}, mend func()) {
+func (p *Port) Lose(pattern []byte) (hit <-chan struct{}, heal func()) {
 	set := func(l *loss) {
 		p.mu.Lock()
 		defer p.mu.Unlock()

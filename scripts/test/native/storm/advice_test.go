@@ -32,14 +32,14 @@ var neglects = []func(*strike){
 	func(s *strike) { s.victim.stopService(); s.victim.adm("down") },
 	func(s *strike) {
 		s.powerOff(s.r.Uint64(), s.victim)
-		s.victim.Mend()
+		s.victim.Reconnect()
 		s.victim.boot()
 	},
 }
 
 // TestAdvice plays every neglect once, on the layout that LINSTOR makes by default.
 func TestAdvice(t *testing.T) {
-	c := newCluster(t, 0, setup{disks: 2, diskless: 1, suspend: true}, tally{})
+	c := newCluster(t, 0, setup{disks: 2, diskless: 1, suspend: true}, counters{})
 	c.play(func() {
 		r := rand.New(rand.NewPCG(0, 0))
 		for _, neglect := range neglects {

@@ -22,7 +22,7 @@ func (s *storm) breakSomething() {
 	if s.dual {
 		weighted = append(weighted, s.twoPrimaries, s.twoPrimaries, s.twoPrimaries, s.twoPrimaries)
 	}
-	if s.isRotting {
+	if s.isCorrupting {
 		weighted = append(weighted, s.killPrimary, s.powerPrimary, s.grow, s.killAtOnce, s.killAtOnce, s.powerAtOnce, s.powerAtOnce, s.powerAtOnce)
 	}
 	weighted[s.r.IntN(len(weighted))]()
@@ -149,7 +149,7 @@ func (s *storm) powerAtOnce() { s.atOnce(powerCut, s.endPower) }
 
 // atOnce ends both nodes of a whole pair, and neither sees the other go.
 func (s *storm) atOnce(crash string, end func(int)) {
-	s.mend()
+	s.repairFindings()
 	s.pause(20, 200)
 	s.announce(crash, 0, 1)
 	for _, n := range s.c.Nodes {
@@ -162,14 +162,14 @@ func (s *storm) atOnce(crash string, end func(int)) {
 // spareLast takes care that a Primary loses its disk only while its peer has the data. Otherwise
 // the pair may lose writes that were not flushed, or need an operator. replication/sim/check.go lists those
 // outcomes for the simulator. The storm can't tell them from defects, and would fail.
-func (s *storm) spareLast(i int) (mend func()) {
+func (s *storm) spareLast(i int) (heal func()) {
 	if i != s.primary || s.known {
 		return func() {}
 	}
-	s.mend()
+	s.repairFindings()
 	return func() {
 		s.pause(50, 500)
-		s.mend()
+		s.repairFindings()
 	}
 }
 
@@ -236,14 +236,14 @@ func (s *storm) reconnect() {
 
 // invalidate is left out beside rot, where it would be an order to destroy the only good copy.
 func (s *storm) invalidate() {
-	if !s.isRotting {
+	if !s.isCorrupting {
 		s.try(s.secondary(), "invalidate", native.Resource)
 	}
 }
 
 // swapRoles is a planned hand-over. Nothing else may be broken.
 func (s *storm) swapRoles() {
-	s.mend()
+	s.repairFindings()
 	s.stopLoad()
 	s.step("%s hands over", s.node(s.primary).Name)
 	s.node(s.primary).Run("urbdadm", "secondary", native.Resource)
@@ -256,7 +256,7 @@ func (s *storm) failOver() {
 	if s.protocol != "C" {
 		return // the peer need not have what was acknowledged
 	}
-	s.mend()
+	s.repairFindings()
 	old := s.primary
 	s.kill(old)
 	s.node(old).Run("sh", "-c", "rm -rf /run/urbd/*")

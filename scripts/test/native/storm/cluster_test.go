@@ -37,10 +37,10 @@ const (
 	answeredWrites = "answered writes"
 )
 
-// tally counts what has happened, by its description.
-type tally map[string]int
+// counters counts what has happened, by its description.
+type counters map[string]int
 
-func (t tally) String() string {
+func (t counters) String() string {
 	var b strings.Builder
 	for _, what := range slices.Sorted(maps.Keys(t)) {
 		fmt.Fprintf(&b, "\n%8d %s", t[what], what)
@@ -51,7 +51,7 @@ func (t tally) String() string {
 // stormClusters breaks one cluster after the other. Each has a seed of its own, the one after that
 // of the cluster before. A cluster that fails does not end the storm.
 func stormClusters(t *testing.T, seed uint64, d time.Duration, round func(*cluster)) {
-	total, first := tally{}, seed
+	total, first := counters{}, seed
 	for end := time.Now().Add(d); time.Now().Before(end); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := newCluster(t, seed, drawSetup(seed), total)
@@ -90,21 +90,21 @@ type cluster struct {
 	ended     atomic.Bool
 	changes   atomic.Int64 // of any node's status
 
-	logs    string
-	mu      sync.Mutex
-	journal []string // steps, and between them all changes of state
-	steps   []string
-	tally   tally
+	logs     string
+	mu       sync.Mutex
+	journal  []string // steps, and between them all changes of state
+	steps    []string
+	counters counters
 }
 
 // newCluster starts a cluster, and returns when a service writes to it. What it counts is added to
 // total when the test ends.
-func newCluster(t *testing.T, seed uint64, s setup, total tally) *cluster {
+func newCluster(t *testing.T, seed uint64, s setup, total counters) *cluster {
 	logs, err := filepath.Abs(filepath.Join("../../../../out/storm", fmt.Sprint("cluster-", seed)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{t: t, seed: seed, setup: s, volumes: 1, diskMB: clusterDiskMB, usedIDs: s.disks + s.diskless, logs: logs, ledger: newLedger(), tally: tally{clustersLived: 1}}
+	c := &cluster{t: t, seed: seed, setup: s, volumes: 1, diskMB: clusterDiskMB, usedIDs: s.disks + s.diskless, logs: logs, ledger: newLedger(), counters: counters{clustersLived: 1}}
 	t.Cleanup(func() { c.report(total) })
 	c.plot = newPlot(t, seed, true)
 	c.note("%v", s)
@@ -174,7 +174,7 @@ func (c *cluster) play(breakThings func()) bool {
 	c.checkHealth(false)
 	var differing []int
 	if !c.t.Failed() && c.heal() {
-		c.judgeRot()
+		c.judgeCorruption()
 		c.checkHealth(true)
 		c.checkPromise(false)
 		if differing = c.compare(); len(differing) == 0 && hasChecksums() {
@@ -196,7 +196,7 @@ func (c *cluster) strikeOrWork() {
 	case 1:
 		c.makeMistake()
 	case 2:
-		c.strikeBesideRot()
+		c.strikeBesideCorruption()
 	default:
 		c.strikeAtRandom()
 	}
@@ -368,23 +368,23 @@ func (c *cluster) fail(format string, args ...any) {
 func (c *cluster) count(what string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tally[what]++
+	c.counters[what]++
 }
 
 func (c *cluster) counted(what string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.tally[what]
+	return c.counters[what]
 }
 
 // report ends the test of a cluster. The logs are kept if it has failed, or if URBD_STORM_KEEP is set.
-func (c *cluster) report(total tally) {
+func (c *cluster) report(total counters) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for what, n := range c.tally {
+	for what, n := range c.counters {
 		total[what] += n
 	}
-	c.t.Logf("%v: %d rounds, %d services, %d answered writes", c.setup, c.round, len(c.ledger.services), c.tally[answeredWrites])
+	c.t.Logf("%v: %d rounds, %d services, %d answered writes", c.setup, c.round, len(c.ledger.services), c.counters[answeredWrites])
 	if !c.t.Failed() && os.Getenv("URBD_STORM_KEEP") == "" {
 		if err := os.RemoveAll(c.logs); err != nil {
 			c.t.Error(err)

@@ -27,9 +27,9 @@ const (
 	plotWidth   = 24
 	probeBlock  = plotStart + plotWidth // It never rots. A write to it shows which disks are in reach.
 
-	rotEvery = 100 * time.Millisecond // So often the disks are watched, a block is read, and one may rot.
-	// questionPatience is how long a daemon waits for another copy. After that the other disk counts as silent.
-	questionPatience = 2 * time.Second
+	corruptionEvery = 100 * time.Millisecond // So often the disks are watched, a block is read, and one may rot.
+	// questionTimeout is how long a daemon waits for another copy. After that the other disk counts as silent.
+	questionTimeout = 2 * time.Second
 )
 
 // plot is the blocks that may rot in a pair or a cluster.
@@ -52,11 +52,11 @@ type plot struct {
 }
 
 type plotBlock struct {
-	at        int64
-	want      []byte
-	isStored  bool // When the round began, one of any two disks had stored the checksum of want. A third may be out of reach.
-	isPartial bool // Its last write was of one sector.
-	rot       *rot // It rots at most once in a round.
+	at         int64
+	want       []byte
+	isStored   bool        // When the round began, one of any two disks had stored the checksum of want. A third may be out of reach.
+	isPartial  bool        // Its last write was of one sector.
+	corruption *corruption // It rots at most once in a round.
 }
 
 func newPlot(t lab.TB, seed uint64, isSynchronous bool) *plot {
@@ -176,11 +176,11 @@ func (p *plot) storedSum(n *native.Node, at int64) checksum.Sum {
 	}
 	defer store.Close()
 	size, sizeErr := store.Seek(0, io.SeekEnd)
-	meta, err := mdfile.Open(mdfile.Place{Device: store, Placement: md.Internal, Capacity: uint64(size)})
+	meta, err := mdfile.Open(mdfile.Location{Device: store, Placement: md.Internal, Capacity: uint64(size)})
 	if err := errors.Join(sizeErr, err); err != nil {
 		p.t.Fatalf("%s: read the meta data: %v", n.Name, err)
 	}
-	area, _ := mdfile.SumsArea(md.V09, meta.Layout, mdfile.Needs{})
+	area, _ := mdfile.ChecksumsArea(md.V09, meta.Layout, mdfile.Needs{})
 	page := n.BlockOnDisk(0, int64(area.Start)+(1+at/checksum.PageBytes)*blockSize) // The plot lies in the first region.
 	return checksum.At(page, int(at%checksum.PageBytes/blockSize))
 }
@@ -191,7 +191,7 @@ func (p *plot) decay(stop, ended chan struct{}) {
 		select {
 		case <-stop:
 			return
-		case <-time.After(rotEvery):
+		case <-time.After(corruptionEvery):
 		}
 		p.mu.Lock()
 		if p.watch(); p.r.IntN(4) == 0 {
@@ -204,10 +204,10 @@ func (p *plot) decay(stop, ended chan struct{}) {
 // plant may let a block of a disk rot. It writes past the disk's cache, so it flushes nothing, and no fault delays it.
 func (p *plot) plant(n *native.Node) {
 	b := oneOf(p.r, p.blocks...)
-	if b.rot != nil {
+	if b.corruption != nil {
 		return
 	}
-	x := &rot{on: n, data: make([]byte, blockSize), isRead: p.r.IntN(2) == 0, beside: map[string]bool{}}
+	x := &corruption{on: n, data: make([]byte, blockSize), isRead: p.r.IntN(2) == 0, beside: map[string]bool{}}
 	if p.r.IntN(3) > 0 {
 		copy(x.data, b.want)
 		x.data[p.r.IntN(blockSize)] ^= 1
@@ -215,7 +215,7 @@ func (p *plot) plant(n *native.Node) {
 	if b.isPartial && !b.isStored {
 		x.beside["a write of one sector"] = true
 	}
-	b.rot = x
+	b.corruption = x
 	x.note("it is corrupted on %s (to zeroes: %v, checksum stored: %v)", n.Name, bytes.Equal(x.data, zeroes), b.isStored)
 	n.ExpectMismatches(b.at, blockSize)
 	store, err := os.OpenFile(n.Disk(0).Fault().Store(), os.O_WRONLY, 0)
@@ -232,7 +232,7 @@ func (p *plot) plant(n *native.Node) {
 func (p *plot) watch() {
 	for _, b := range p.blocks {
 		for _, n := range p.disks {
-			if x := b.rot; x != nil && n != x.on && !slices.Contains(x.copiedTo, n) && bytes.Equal(n.BlockOnDisk(0, b.at), x.data) {
+			if x := b.corruption; x != nil && n != x.on && !slices.Contains(x.copiedTo, n) && bytes.Equal(n.BlockOnDisk(0, b.at), x.data) {
 				x.copiedTo = append(x.copiedTo, n)
 				x.escape(copied, p.excuseFor(b), "to "+n.Name)
 				n.ExpectMismatches(b.at, blockSize)
@@ -271,7 +271,7 @@ func (p *plot) meet(t trouble) {
 		}
 	}
 	for _, b := range p.blocks {
-		if x := b.rot; x != nil && bytes.Equal(x.on.BlockOnDisk(0, b.at), x.data) {
+		if x := b.corruption; x != nil && bytes.Equal(x.on.BlockOnDisk(0, b.at), x.data) {
 			x.beside[t.name] = true
 			x.note("%s, on %s (disks apart: %v)", t.name, t.nodes[0].Name, t.isApart)
 		}
@@ -284,17 +284,17 @@ func (p *plot) Visit(volume *native.Client) {
 		return
 	}
 	defer p.reading.Unlock()
-	if time.Since(p.lastRead) < rotEvery {
+	if time.Since(p.lastRead) < corruptionEvery {
 		return
 	}
 	p.lastRead = time.Now()
 	p.mu.Lock()
-	rotten := slices.DeleteFunc(slices.Clone(p.blocks), func(b *plotBlock) bool { return b.rot == nil || !b.rot.isRead })
-	if len(rotten) == 0 || p.disks == nil {
+	corrupt := slices.DeleteFunc(slices.Clone(p.blocks), func(b *plotBlock) bool { return b.corruption == nil || !b.corruption.isRead })
+	if len(corrupt) == 0 || p.disks == nil {
 		p.mu.Unlock()
 		return
 	}
-	b := oneOf(p.r, rotten...)
+	b := oneOf(p.r, corrupt...)
 	p.mu.Unlock()
 	p.read(volume, b)
 }
@@ -306,23 +306,23 @@ func (p *plot) read(volume *native.Client, b *plotBlock) {
 	if err := volume.Do(native.Read, 0, b.at, got); err != nil || bytes.Equal(got, b.want) {
 		return // The load judges errors.
 	}
-	isInReach := wasInReach && time.Since(asked) < questionPatience && p.reachesGoodCopy(volume, b)
+	isInReach := wasInReach && time.Since(asked) < questionTimeout && p.reachesGoodCopy(volume, b)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	excuse := p.excuseFor(b)
-	if !bytes.Equal(got, b.rot.data) {
+	if !bytes.Equal(got, b.corruption.data) {
 		excuse = noExcuse
-	} else if excuse == noExcuse && !isInReach && p.hasCrashed[b.rot.on] {
+	} else if excuse == noExcuse && !isInReach && p.hasCrashed[b.corruption.on] {
 		excuse = servedAlone
 	}
-	b.rot.escape(served, excuse, fmt.Sprintf("by a read at %s (a good copy in reach: %v)", clock(asked), isInReach))
+	b.corruption.escape(served, excuse, fmt.Sprintf("by a read at %s (a good copy in reach: %v)", clock(asked), isInReach))
 }
 
 // reachesGoodCopy reports whether a write gets to a disk that has the right data of a block.
 func (p *plot) reachesGoodCopy(volume *native.Client, b *plotBlock) bool {
 	probe := make([]byte, blockSize)
 	stamp(probe, uint64(time.Now().UnixNano()), probeBlock)
-	return volume.Do(native.Write, 0, probeBlock*blockSize, probe) == nil && until(rotEvery, func() bool {
+	return volume.Do(native.Write, 0, probeBlock*blockSize, probe) == nil && until(corruptionEvery, func() bool {
 		return slices.ContainsFunc(p.disks, func(n *native.Node) bool {
 			return bytes.Equal(n.BlockOnDisk(0, probeBlock*blockSize), probe) && bytes.Equal(n.BlockOnDisk(0, b.at), b.want)
 		})

@@ -36,7 +36,7 @@ const (
 	served = "served"
 	copied = "copied"
 
-	mended    = "repaired"
+	repaired  = "repaired"
 	asFinding = "a finding"
 	asSaved   = "a saved block"
 )
@@ -57,8 +57,8 @@ const (
 	servedAlone     excuse = "no good copy in reach of a read"
 )
 
-// rot is what has happened to a block since it has rotted.
-type rot struct {
+// corruption is what has happened to a block since it has rotted.
+type corruption struct {
 	on       *native.Node
 	data     []byte
 	isRead   bool
@@ -68,12 +68,12 @@ type rot struct {
 	story    []string
 }
 
-func (x *rot) note(format string, args ...any) {
+func (x *corruption) note(format string, args ...any) {
 	x.story = append(x.story, clock(time.Now())+" "+fmt.Sprintf(format, args...))
 }
 
 // escape keeps the first excuse for each way. Once rot has been copied, it is served from any disk.
-func (x *rot) escape(way string, why excuse, how string) {
+func (x *corruption) escape(way string, why excuse, how string) {
 	if x.escapes == nil {
 		x.escapes = map[string]excuse{}
 	}
@@ -85,7 +85,7 @@ func (x *rot) escape(way string, why excuse, how string) {
 
 // excuseFor returns the excuse that a rotten block has at present.
 func (p *plot) excuseFor(b *plotBlock) excuse {
-	x := b.rot
+	x := b.corruption
 	switch why, wasCopied := x.escapes[copied]; {
 	case wasCopied:
 		return why
@@ -105,7 +105,7 @@ func (p *plot) excuseFor(b *plotBlock) excuse {
 }
 
 // verdict returns an error if the rot may not have had this end.
-func (x *rot) verdict(end string, present excuse) error {
+func (x *corruption) verdict(end string, present excuse) error {
 	for way, why := range x.escapes {
 		if why == noExcuse {
 			return fmt.Errorf("it was %s while a good copy was in reach", way)
@@ -118,7 +118,7 @@ func (x *rot) verdict(end string, present excuse) error {
 }
 
 // judge ends the rot of a round in which the disks are in sync again, and no load runs. It leaves the plot whole.
-func (p *plot) judge(primary *native.Node, minor int, write writer, counts tally) error {
+func (p *plot) judge(primary *native.Node, minor int, write writer, counts counters) error {
 	p.stop()
 	p.reading.Lock()
 	defer p.reading.Unlock()
@@ -132,7 +132,7 @@ func (p *plot) judge(primary *native.Node, minor int, write writer, counts tally
 	}
 	wrongBefore := 0
 	for _, b := range p.blocks {
-		if wrongBefore += min(1, len(b.wrongOn(disks))); b.rot != nil && b.rot.isRead {
+		if wrongBefore += min(1, len(b.wrongOn(disks))); b.corruption != nil && b.corruption.isRead {
 			p.read(volume, b)
 		}
 	}
@@ -159,9 +159,9 @@ func (p *plot) judge(primary *native.Node, minor int, write writer, counts tally
 		if err := p.judgeBlock(b, wrong, len(disks), counts); err != nil {
 			all = append(all, fmt.Errorf("the block at offset %d: %w", b.at, err))
 		}
-		b.rot = nil
+		b.corruption = nil
 	}
-	if int(scrub.Left) != differing || int(scrub.Mended) > wrongBefore {
+	if int(scrub.Left) != differing || int(scrub.Rewritten) > wrongBefore {
 		all = append(all, fmt.Errorf("%d blocks were corrupt and %d still differ, but the scrub says %+v", wrongBefore, differing, scrub))
 		for _, left := range scrub.Blocks {
 			for _, n := range disks {
@@ -180,15 +180,15 @@ func (p *plot) judge(primary *native.Node, minor int, write writer, counts tally
 }
 
 // judgeBlock counts a block. wrong are the disks that do not have its data after a scrub.
-func (p *plot) judgeBlock(b *plotBlock, wrong []*native.Node, disks int, counts tally) (err error) {
-	x := b.rot
+func (p *plot) judgeBlock(b *plotBlock, wrong []*native.Node, disks int, counts counters) (err error) {
+	x := b.corruption
 	if x == nil {
 		if len(wrong) > 0 {
 			return fmt.Errorf("it has changed on %s, and was not corrupted", wrong[0].Name)
 		}
 		return nil
 	}
-	end, why := mended, p.excuseFor(b)
+	end, why := repaired, p.excuseFor(b)
 	switch {
 	case len(wrong) == disks:
 		end = asSaved
@@ -210,7 +210,7 @@ func (p *plot) judgeBlock(b *plotBlock, wrong []*native.Node, disks int, counts 
 	for name := range x.beside {
 		counts["corruption: beside "+name]++
 	}
-	if end == mended {
+	if end == repaired {
 		counts["corruption: repaired"]++
 	} else {
 		counts[fmt.Sprintf("corruption: ended as %s, %s", end, why)]++
@@ -276,7 +276,7 @@ func scrubbed(n *native.Node) error {
 }
 
 // falseAlarms returns an error if a node has logged a mismatch of a block that has not rotted there since the last call.
-func falseAlarms(nodes []*native.Node, counts tally) (all error) {
+func falseAlarms(nodes []*native.Node, counts counters) (all error) {
 	for _, n := range nodes {
 		count, err := n.TakeMismatches()
 		counts["corruption: mismatches in the logs"] += count

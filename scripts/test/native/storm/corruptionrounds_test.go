@@ -46,23 +46,23 @@ func (s *storm) writePlot(at int64, data []byte) error {
 	return writeDurably(s.node(s.primary), native.Minor(s.primary, 0), at, data)
 }
 
-// beginRot lets blocks rot in three of four rounds of a pair.
-func (s *storm) beginRot() {
+// beginCorruption lets blocks rot in three of four rounds of a pair.
+func (s *storm) beginCorruption() {
 	s.t.Helper()
-	if s.isRotting = hasChecksums() && s.r.IntN(4) > 0; !s.isRotting {
+	if s.isCorrupting = hasChecksums() && s.r.IntN(4) > 0; !s.isCorrupting {
 		return
 	}
 	s.step("blocks are corrupted from now on")
 	if err := s.plot.begin(s.c.Nodes, s.writePlot); err != nil {
 		s.t.Fatal(err)
 	}
-	s.mend() // A daemon may have been upgraded.
+	s.repairFindings() // A daemon may have been upgraded.
 	s.stopLoad()
 }
 
 // announce is called just before a crash of some nodes of a pair.
 func (s *storm) announce(crash string, victims ...int) {
-	if !s.isRotting || !s.node(victims[0]).Daemon().Running() {
+	if !s.isCorrupting || !s.node(victims[0]).Daemon().Running() {
 		return
 	}
 	var nodes []*native.Node
@@ -86,15 +86,15 @@ func (s *storm) isInSync(now *native.Status) bool {
 	return now.Synced()
 }
 
-func (s *storm) judgeRot() {
+func (s *storm) judgeCorruption() {
 	s.t.Helper()
-	if !s.isRotting {
+	if !s.isCorrupting {
 		return
 	}
 	s.stopLoad()
 	s.step("the corruption is checked")
-	s.isRotting = false
-	if err := s.plot.judge(s.node(s.primary), native.Minor(s.primary, 0), s.writePlot, s.tally); err != nil {
+	s.isCorrupting = false
+	if err := s.plot.judge(s.node(s.primary), native.Minor(s.primary, 0), s.writePlot, s.counters); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -102,7 +102,7 @@ func (s *storm) judgeRot() {
 // checkSums follows each round of a pair, and has both disks read.
 func (s *storm) checkSums() {
 	s.t.Helper()
-	if err := errors.Join(scrubbed(s.node(s.primary)), falseAlarms(s.c.Nodes, s.tally)); err != nil {
+	if err := errors.Join(scrubbed(s.node(s.primary)), falseAlarms(s.c.Nodes, s.counters)); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -134,8 +134,8 @@ func (c *cluster) writePlot(at int64, data []byte) (err error) {
 // crashes are the strikes that rot meets most.
 var crashes = []func(*strike){(*strike).crash, (*strike).crashAll, (*strike).powerOne, (*strike).powerAll}
 
-// strikeBesideRot is a round in which blocks rot. Half of these have a single crash, and the others strikes of all kinds.
-func (c *cluster) strikeBesideRot() {
+// strikeBesideCorruption is a round in which blocks rot. Half of these have a single crash, and the others strikes of all kinds.
+func (c *cluster) strikeBesideCorruption() {
 	r := rand.New(rand.NewPCG(c.seed, uint64(c.round)))
 	c.note("blocks are corrupted from now on")
 	if err := c.plot.begin(nodesOf(c.disks), c.writePlot); err != nil {
@@ -161,10 +161,10 @@ func (c *cluster) announce(crash string, victims ...*member) {
 	c.plot.meet(crashOf(crash, nodesOf(victims), len(c.members), isWhole, primaryLivesOn || crash == failingDisk))
 }
 
-func (c *cluster) judgeRot() {
+func (c *cluster) judgeCorruption() {
 	c.quiet.Store(true) // A scrub gives way to the service.
 	defer c.quiet.Store(false)
-	c.judgeAndCount(func(counts tally) error { return c.plot.judge(c.servingNode(), minor, c.writePlot, counts) })
+	c.judgeAndCount(func(counts counters) error { return c.plot.judge(c.servingNode(), minor, c.writePlot, counts) })
 }
 
 // checkSums follows each round of a cluster that has healed, and has all of its disks read.
@@ -178,17 +178,17 @@ func (c *cluster) checkSums() {
 
 // judgeMismatches fails a round with a false alarm.
 func (c *cluster) judgeMismatches() {
-	c.judgeAndCount(func(counts tally) error { return falseAlarms(nodesOf(c.machines), counts) })
+	c.judgeAndCount(func(counts counters) error { return falseAlarms(nodesOf(c.machines), counts) })
 }
 
-func (c *cluster) judgeAndCount(judge func(tally) error) {
-	counts := tally{}
+func (c *cluster) judgeAndCount(judge func(counters) error) {
+	counts := counters{}
 	if err := judge(counts); err != nil {
 		c.fail("%v", err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for what, n := range counts {
-		c.tally[what] += n
+		c.counters[what] += n
 	}
 }

@@ -88,14 +88,14 @@ func (w *work) addNode() bool {
 // replaceNode puts another machine in the place of a node that is dead or still running. The
 // successor of a dead node may also have its address or its node-id.
 func (w *work) replaceNode() bool {
-	old, heir := w.secondary(), w.spare()
+	old, successor := w.secondary(), w.spare()
 	if !w.canSpare(old) || w.usedIDs == nodeIDs {
 		return false
 	}
-	if heir != nil && w.r.IntN(2) == 0 {
+	if successor != nil && w.r.IntN(2) == 0 {
 		w.begin("replace a running node", old)
 		w.setMembers(w.except(old))
-		w.join(heir, w.newID(), old.hasDisk())
+		w.join(successor, w.newID(), old.hasDisk())
 		w.adjustAll(func() { w.takeDown(old) })
 		return true
 	}
@@ -106,17 +106,17 @@ func (w *work) replaceNode() bool {
 	w.note("planned work: replace a dead node: %v", old)
 	w.powerOff(w.r.Uint64(), old)
 	w.awaitLoss(old)
-	old.Mend()
+	old.Reconnect()
 	old.boot()
-	if heir == nil || w.r.IntN(2) == 0 {
-		heir = old
+	if successor == nil || w.r.IntN(2) == 0 {
+		successor = old
 	}
 	id := old.id
 	if w.r.IntN(2) == 0 {
 		id = w.newID()
 	}
 	w.setMembers(w.except(old))
-	w.join(heir, id, old.hasDisk())
+	w.join(successor, id, old.hasDisk())
 	w.adjustAll()
 	return true
 }

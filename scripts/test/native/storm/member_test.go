@@ -262,7 +262,7 @@ func (m *member) requestsInFlight() error {
 }
 
 func (m *member) powerOn() {
-	m.Mend()
+	m.Reconnect()
 	m.boot()
 	m.up()
 }

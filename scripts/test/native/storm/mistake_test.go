@@ -197,7 +197,7 @@ func (s *strike) readWhileCutOff() bool {
 	s.awaitNoPrimary()
 	stopReader := m.startReader()
 	time.Sleep(between(s.r, 100, 1200))
-	mend := s.spoil([]*member{m}, s.except(m), dead, true)
+	heal := s.spoil([]*member{m}, s.except(m), dead, true)
 	what := native.Resource + ":" + m.name
 	for _, other := range s.except(m) {
 		other.try("urbdadm", "disconnect", "--force", what)
@@ -207,7 +207,7 @@ func (s *strike) readWhileCutOff() bool {
 	s.awaitWrites(noticeWithin)
 	time.Sleep(between(s.r, 500, 2500))
 	stopReader()
-	mend()
+	heal()
 	for _, other := range s.except(m) {
 		other.reconnect(what, []*member{m})
 	}

@@ -38,10 +38,10 @@ func (s *storm) crashUpgrading() {
 	}
 	s.step("%s: upgrade, and kill -9 after %v", n.Name, after)
 	s.announce(killedDaemon, i)
-	heir := n.CrashUpgrading(after)
-	s.step("%s: another one took over: %v", n.Name, heir)
+	successor := n.CrashUpgrading(after)
+	s.step("%s: another one took over: %v", n.Name, successor)
 	if i == s.primary { // its clients are connected, wait, or have lost it
-		s.mend()
+		s.repairFindings()
 		s.stopLoad()
 	}
 }
@@ -54,7 +54,7 @@ func (s *storm) grow() {
 	if s.size+8 > mostMB {
 		return
 	}
-	s.mend()
+	s.repairFindings()
 	s.size += 4 * (1 + s.r.IntN(2))
 	for _, n := range s.c.Nodes {
 		n.Disk(0).Grow(s.size, 0)
@@ -79,14 +79,14 @@ func (s *storm) grow() {
 	if victim >= 2 {
 		s.t.Fatalf("resize: %v", err)
 	}
-	s.mend()
+	s.repairFindings()
 	s.node(asked).Run("urbdadm", "resize", native.Resource)
 }
 
 // twoPrimaries has applications on both nodes for a while. What would part the nodes does not
 // happen: both would go on, which is split brain.
 func (s *storm) twoPrimaries() {
-	s.mend()
+	s.repairFindings()
 	other := s.secondary()
 	s.step("%s is Primary, too", s.node(other).Name)
 	s.node(other).Run("urbdadm", "primary", native.Resource)
@@ -101,7 +101,7 @@ func (s *storm) twoPrimaries() {
 		s.loseOne()
 		return
 	}
-	s.mend()
+	s.repairFindings()
 	s.stopLoad()
 	s.step("%s is Secondary again", s.node(other).Name)
 	s.node(other).Run("urbdadm", "secondary", native.Resource)
@@ -110,7 +110,7 @@ func (s *storm) twoPrimaries() {
 
 // loseOne kills one of two Primaries; the other one goes on.
 func (s *storm) loseOne() {
-	s.mend()
+	s.repairFindings()
 	dies := s.r.IntN(2)
 	s.step("%s: kill -9", s.node(dies).Name)
 	s.announce(killedDaemon, dies)

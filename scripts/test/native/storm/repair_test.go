@@ -28,8 +28,8 @@ func (s *storm) boot(i int) {
 // equalWithin is how long the nodes may take to be equal once nothing is broken.
 const equalWithin = 60 * time.Second
 
-// mend repairs all, as an administrator does, until both nodes are equal and the load runs.
-func (s *storm) mend() {
+// repairFindings repairs all, as an administrator does, until both nodes are equal and the load runs.
+func (s *storm) repairFindings() {
 	s.t.Helper()
 	s.step("repair")
 	for i, n := range s.c.Nodes {

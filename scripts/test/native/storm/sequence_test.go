@@ -42,7 +42,7 @@ func (s *strike) dieAfterLosingPeer() {
 	}
 	peer := s.otherDisk()
 	s.withVictim(func(m *member) {
-		mend := s.spoil([]*member{m}, []*member{peer}, dead, true)
+		heal := s.spoil([]*member{m}, []*member{peer}, dead, true)
 		if s.r.IntN(2) == 0 {
 			m.awaitLossOfPeer()
 		} else {
@@ -59,7 +59,7 @@ func (s *strike) dieAfterLosingPeer() {
 			start = m.powerOn
 		}
 		time.Sleep(between(s.r, 3000, 6000))
-		mend()
+		heal()
 		start()
 	})
 }

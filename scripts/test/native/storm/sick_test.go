@@ -125,7 +125,7 @@ func (s *strike) writeBeside(k sickness) {
 	if primary == s.victim || s.r.IntN(2) == 0 { // A sick node may be unable to end its I/O, which a loss of power waits for.
 		s.note("%s is cut off", primary)
 		primary.Cut()
-		defer primary.Mend()
+		defer primary.Reconnect()
 	} else {
 		s.powerOff(s.r.Uint64(), primary)
 		defer primary.powerOn()

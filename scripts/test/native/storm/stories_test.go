@@ -19,7 +19,7 @@ func playStories(t *testing.T) {
 		{"set-back-running", setup{disks: 2, diskless: 1}, func(c *cluster) { c.setBackSecondDisk(true) }},
 	} {
 		t.Run(story.name, func(t *testing.T) {
-			c := newCluster(t, uint64(i), story.setup, tally{})
+			c := newCluster(t, uint64(i), story.setup, counters{})
 			// A woken daemon may notice its lost peers before it sees the read, so a story is repeated.
 			for c.round < 2 && c.play(func() { story.steps(c) }) {
 			}

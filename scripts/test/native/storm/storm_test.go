@@ -50,7 +50,7 @@ func TestStorm(t *testing.T) {
 	case "sick":
 		stormClusters(t, seed, d, (*cluster).staySick)
 	case "corruption":
-		stormClusters(t, seed, d, (*cluster).strikeBesideRot)
+		stormClusters(t, seed, d, (*cluster).strikeBesideCorruption)
 	case "advice":
 		stormClusters(t, seed, d, (*cluster).neglectAndAdvise)
 	case "known":
@@ -67,7 +67,7 @@ func TestStorm(t *testing.T) {
 // stormPairs breaks one pair after the other. Each has a seed of its own, the one after that of
 // the pair before.
 func stormPairs(t *testing.T, seed uint64, d time.Duration) {
-	end, total, first := time.Now().Add(d), tally{}, seed
+	end, total, first := time.Now().Add(d), counters{}, seed
 	for ok := true; ok && time.Now().Before(end); seed++ {
 		ok = t.Run(fmt.Sprint(seed), func(t *testing.T) { live(t, seed, min(perPair, time.Until(end)), total) })
 	}
@@ -75,12 +75,12 @@ func stormPairs(t *testing.T, seed uint64, d time.Duration) {
 }
 
 // live is the storm of one pair.
-func live(t *testing.T, seed uint64, d time.Duration, total tally) {
+func live(t *testing.T, seed uint64, d time.Duration, total counters) {
 	logs, err := filepath.Abs(filepath.Join("../../../../out/storm", fmt.Sprint(seed)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &storm{t: t, r: rand.New(rand.NewPCG(seed, 0)), seed: seed, logs: logs, begin: time.Now(), tally: total, known: os.Getenv("URBD_STORM_KNOWN") != ""}
+	s := &storm{t: t, r: rand.New(rand.NewPCG(seed, 0)), seed: seed, logs: logs, begin: time.Now(), counters: total, known: os.Getenv("URBD_STORM_KNOWN") != ""}
 	s.l.Tireless = true
 	t.Cleanup(s.report)
 	s.protocol = s.pick("C", "C", "A", "B")
@@ -115,21 +115,21 @@ type storm struct {
 	logs  string
 	begin time.Time
 
-	l         native.Load
-	primary   int
-	rounds    int
-	requests  int64
-	errors    int64
-	plot      *plot
-	isRotting bool  // Blocks rot in this round.
-	tally     tally // of all pairs
-	steps     []string
-	protocol  string
-	dual      bool    // both nodes may be Primary
-	size      int     // of the lower disks, MiB
-	known     bool    // A Primary may lose its disk at any time; see spareLast.
-	bad       bool    // some disk failed in this round: the load may have got errors
-	failing   [2]bool // the disk of a node does now
+	l            native.Load
+	primary      int
+	rounds       int
+	requests     int64
+	errors       int64
+	plot         *plot
+	isCorrupting bool     // Blocks rot in this round.
+	counters     counters // of all pairs
+	steps        []string
+	protocol     string
+	dual         bool    // both nodes may be Primary
+	size         int     // of the lower disks, MiB
+	known        bool    // A Primary may lose its disk at any time; see spareLast.
+	bad          bool    // some disk failed in this round: the load may have got errors
+	failing      [2]bool // the disk of a node does now
 }
 
 func (s *storm) pick(of ...string) string { return of[s.r.IntN(len(of))] }
@@ -172,8 +172,8 @@ func (s *storm) round() {
 	s.rounds++
 	s.bad = false
 	s.step("round %d: %s is Primary", s.rounds, s.node(s.primary).Name)
-	s.tally[roundsPlayed]++
-	s.beginRot()
+	s.counters[roundsPlayed]++
+	s.beginCorruption()
 	s.startLoad()
 	s.pause(20, 200)
 	for range 1 + s.r.IntN(4) {
@@ -181,8 +181,8 @@ func (s *storm) round() {
 		s.pause(5, 500)
 	}
 	s.checkHealth(false)
-	s.mend()
-	s.judgeRot()
+	s.repairFindings()
+	s.judgeCorruption()
 	s.compare()
 	s.checkHealth(true)
 	if hasChecksums() {

@@ -94,7 +94,7 @@ func (w *work) sendAway(m *member) {
 	case 1:
 		w.powerOff(w.r.Uint64(), m)
 		w.comeUp = func() {
-			m.Mend()
+			m.Reconnect()
 			m.boot()
 		}
 	case 2:

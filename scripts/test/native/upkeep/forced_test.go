@@ -36,7 +36,7 @@ func TestOpenAfterForcedDemotion(t *testing.T) {
 		t.Fatal(err)
 	}
 	var next *native.Client
-	lab.Eventually(t, patience, "an open after the last close", func() (err error) {
+	lab.Eventually(t, timeout, "an open after the last close", func() (err error) {
 		next, err = native.Dial(socket)
 		return err
 	})

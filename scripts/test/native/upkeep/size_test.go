@@ -14,7 +14,7 @@ func TestMain(m *testing.M) { native.Main(m) }
 
 const (
 	diskMB     = 16
-	patience   = 30 * time.Second
+	timeout    = 30 * time.Second
 	fastResync = "c-plan-ahead 0; resync-rate 100M;"
 	majority   = "options { quorum majority; }"
 )
@@ -29,7 +29,7 @@ func adm(n *native.Node, line string) string {
 // awaitSize waits until the volume of all nodes has one size, which is more than diskMB or not.
 func awaitSize(t *testing.T, grown bool, nodes ...*native.Node) {
 	t.Helper()
-	lab.Eventually(t, patience, "one size on all nodes", func() error {
+	lab.Eventually(t, timeout, "one size on all nodes", func() error {
 		first := nodes[0].Figures(0).Size
 		for _, n := range nodes {
 			if size := n.Figures(0).Size; size != first || size > diskMB<<10 != grown {
@@ -86,7 +86,7 @@ func TestDiskTooSmall(t *testing.T) {
 			adm(large, "resize --assume-clean --assume-peer-has-space r0")
 			adm(small, "connect r0")
 			awaitConnection(large, small, "StandAlone")
-			lab.Eventually(t, patience, "the small node gives up", func() error {
+			lab.Eventually(t, timeout, "the small node gives up", func() error {
 				if state := adm(small, "cstate r0"); state != "StandAlone\n" {
 					return fmt.Errorf("it is %s", state)
 				}

@@ -1,0 +1,211 @@
+// Package sender sends messages by mail, to a URL and to a program, when package news says so. A node and a witness each have
+// one Teller, and differ only in what they look at.
+package sender
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/notify/alerts"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+// DefaultPeriod is the time between two looks.
+const DefaultPeriod = 15 * time.Second
+
+// A State has the ledgers of one machine, by the keys of their ways.
+type State struct {
+	Ledgers map[string]*alerts.Ledger `json:"ledgers"`
+}
+
+// StateFile is how a book is stored. The keys are digests of the URL, and the findings may have lines of the journal.
+var StateFile = stored.Kind{IsPrivate: true, Limit: stored.LargeLimit, Next: "It is written again. What is wrong is told once more"}
+
+// A Peer is another node that has shown its book, with the dates shifted to this machine's clock.
+type Peer struct {
+	Name string
+	State
+}
+
+// A Sender is not for several goroutines.
+type Sender struct {
+	Node   string
+	Period time.Duration
+	Path   string // The file in which the book outlasts a reboot.
+	Log    zerolog.Logger
+	// Ask returns the other nodes that answer. While all is well, it is called only for a heartbeat. It may be nil.
+	Ask func(context.Context) []Peer
+	// Show gets the book whenever it has changed, for the other nodes. It may be nil.
+	Show func(state []byte) error
+
+	state  State
+	shown  []byte
+	saved  []byte
+	saving chan error // It is not nil while a write is under way.
+
+	heartbeatAt alerts.Time // When the next heartbeat is due. Settings have at most one way that needs any.
+}
+
+// Now returns the date as a ledger has it.
+func Now() alerts.Time { return alerts.Time(time.Now().UnixMilli()) }
+
+// Load reads the book from the first of some files that can be used.
+func (t *Sender) Load(paths ...string) {
+	for _, path := range paths {
+		t.state = State{}
+		if err := StateFile.Read(path, &t.state); err == nil {
+			return
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			t.Log.Warn().Err(err).Msg("the record of sent messages is lost")
+		}
+	}
+	t.state = State{}
+}
+
+// Round takes one look, and sends what is due by each way.
+func (t *Sender) Round(ctx context.Context, channels []Channel, poll alerts.Poll) {
+	now, period := Now(), alerts.Time(t.Period.Milliseconds())
+	ledgers := map[string]*alerts.Ledger{}
+	for _, w := range channels {
+		l := t.state.Ledgers[w.key]
+		if !l.IsValid() {
+			l = alerts.New(now, period)
+		}
+		l.Period, ledgers[w.key] = period, l
+		l.Observe(now, alerts.Poll{Observations: slices.Concat(poll.Observations, t.otherChannelFailures(w, channels)), Hides: poll.Hides})
+	}
+	t.state.Ledgers = ledgers
+	t.heartbeatAt = cmp.Or(t.heartbeatAt, now+firstHeartbeat*period)
+	needsPeers := slices.ContainsFunc(channels, func(w Channel) bool {
+		_, isDue := ledgers[w.key].Due(now)
+		return ledgers[w.key].NeedsPeers(now) || w.showsStatus && isDue || t.isHeartbeatDue(now, w)
+	})
+	t.store()
+	var peers []Peer
+	if needsPeers && t.Ask != nil {
+		peers = t.Ask(ctx)
+	}
+	var sending sync.WaitGroup // A way that hangs must not hold up the others.
+	for _, w := range channels {
+		sending.Go(func() { t.deliver(ctx, now, w, peers) })
+	}
+	sending.Wait()
+	t.store()
+}
+
+// failure returns a sentence without a secret, or "" if the way is believed to work.
+func (t *Sender) failure(w Channel) string {
+	var why string
+	if err := w.Check(); err != nil {
+		why = err.Error()
+	} else if l := t.state.Ledgers[w.key]; l.IsValid() && l.Failures > 0 {
+		why = l.Failure
+	} else {
+		return ""
+	}
+	return fmt.Sprintf("Messages %s cannot be sent: %s.", w.Name, why)
+}
+
+// Failures returns a sentence for each way that does not work. None has a secret.
+func (t *Sender) Failures(channels []Channel) (all []string) {
+	for _, w := range channels {
+		if text := t.failure(w); text != "" {
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
+// otherChannelFailures lets one way tell that another one fails. If that one fails on all nodes, one message says so.
+func (t *Sender) otherChannelFailures(own Channel, channels []Channel) (observations []alerts.Observation) {
+	for _, w := range channels {
+		if text := t.failure(w); text != "" && w.key != own.key {
+			observations = append(observations, alerts.Observation{Topic: "messages-fail " + w.key, Level: alerts.Warning, Details: alerts.Details{Kind: "messages-fail", Reason: text}})
+		}
+	}
+	return observations
+}
+
+// deliver decides as of the look at now, so that nothing becomes due about which the peers were not asked.
+func (t *Sender) deliver(ctx context.Context, now alerts.Time, w Channel, peers []Peer) {
+	l := t.state.Ledgers[w.key]
+	var others []alerts.Peer
+	for _, p := range peers {
+		if theirs := p.Ledgers[w.key]; theirs.IsValid() {
+			others = append(others, alerts.Peer{Ledger: theirs, IsBefore: p.Name < t.Node})
+		}
+	}
+	if l.NeedsPeers(now) {
+		l.MergePeers(now, others)
+	}
+	items, isDue := l.Due(now)
+	if !isDue && !t.isHeartbeatDue(now, w) {
+		return
+	}
+	m, pause := compose(t.Node, items), alerts.Time(firstHeartbeat)
+	if w.showsStatus {
+		isOpen := hasOpenFindings(now, l, others)
+		if !isDue {
+			m, pause = heartbeat(t.Node, isOpen), heartbeatInterval
+		}
+		m.hasOpenFindings, t.heartbeatAt = isOpen, now+pause*l.Period
+	}
+	switch err := w.Send(ctx, m); {
+	case err == nil:
+		l.Sent(Now(), items)
+		t.Log.Info().Str("subject", m.Subject).Msg("a message was sent " + w.Name)
+	case ctx.Err() == nil:
+		l.Failed(now, err.Error())
+		t.Log.Warn().Str("subject", m.Subject).Str("error", Explain(err)).Msg("a message could not be sent " + w.Name)
+	}
+}
+
+// store writes nothing while nothing changes. A disk that is full or hangs is a reason for a message, so it stops none.
+func (t *Sender) store() {
+	text, err := StateFile.Encode(t.state)
+	if err != nil {
+		t.Log.Error().Err(err).Msg("the record of sent messages cannot be stored")
+		return
+	}
+	if t.Show != nil && !bytes.Equal(text, t.shown) && t.Show(text) == nil {
+		t.shown = text
+	}
+	if t.saving != nil && !t.awaitSave(0) || bytes.Equal(text, t.saved) {
+		return
+	}
+	done := make(chan error, 1)
+	t.saving, t.saved = done, text
+	go func() {
+		_, err := os.Stat(filepath.Dir(t.Path)) // A folder that has vanished is not ours to make.
+		if err == nil {
+			err = StateFile.WriteBytes(t.Path, text)
+		}
+		done <- err
+	}()
+	t.awaitSave(2 * time.Second)
+}
+
+// awaitSave reports whether the write has ended. One that has failed is repeated by the next store.
+func (t *Sender) awaitSave(timeout time.Duration) bool {
+	select {
+	case err := <-t.saving:
+		if t.saving = nil; err != nil {
+			t.saved = nil
+			t.Log.Debug().Err(err).Msg("the record of sent messages would not outlast a reboot")
+		}
+		return true
+	case <-time.After(timeout + time.Millisecond):
+		return false
+	}
+}
