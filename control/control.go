@@ -168,7 +168,8 @@ func (q *request) find(name string) Result {
 	if name == "" {
 		return Fail(genl.ErrInvalidRequest, "resource name is missing")
 	}
-	if q.res = q.finder.Find(name); q.res == nil {
+	q.res = q.finder.Find(name)
+	if q.res == nil {
 		return Fail(genl.ErrResNotKnown, "unknown resource")
 	}
 	if need == genl.NeedResource {
@@ -212,7 +213,8 @@ func (q *request) checkPeerID(id uint32) Result {
 }
 
 func (q *request) findPeer(need genl.Need) Result {
-	if q.conn = q.res.Connection(q.id.PeerNodeID); q.conn == nil {
+	q.conn = q.res.Connection(q.id.PeerNodeID)
+	if q.conn == nil {
 		return Fail(genl.ErrInvalidRequest, "unknown connection")
 	}
 	if need == genl.NeedConnection {
@@ -221,7 +223,8 @@ func (q *request) findPeer(need genl.Need) Result {
 	if q.id.Volume == genl.NoVolume {
 		return Fail(genl.ErrInvalidRequest, "volume is missing")
 	}
-	if q.pd = q.conn.PeerDevice(q.id.Volume); q.pd == nil {
+	q.pd = q.conn.PeerDevice(q.id.Volume)
+	if q.pd == nil {
 		return Fail(genl.ErrInvalidRequest, "unknown volume")
 	}
 	return OK()
@@ -291,7 +294,8 @@ func (c *Control) lock(name string) func() {
 		l.Unlock()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if l.users--; l.users == 0 {
+		l.users--
+		if l.users == 0 {
 			delete(c.locks, name)
 		}
 	}

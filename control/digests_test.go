@@ -14,7 +14,8 @@ func TestDriverNames(t *testing.T) {
 	if r := checkNetConf(&c); !r.Succeeded() {
 		t.Errorf("%+v", r)
 	}
-	if c.CRAMHMACAlg = "crct10dif-pclmul"; checkNetConf(&c).Code != genl.ErrAuthAlg {
+	c.CRAMHMACAlg = "crct10dif-pclmul"
+	if checkNetConf(&c).Code != genl.ErrAuthAlg {
 		t.Error("a CRC was accepted for authentication")
 	}
 }

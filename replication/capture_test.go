@@ -108,7 +108,8 @@ func (s *sessionFlow) decode(t *testing.T, other *sessionFlow) (k captured, ok b
 		s.stream, s.known = other.stream, true
 	}
 	if !s.known && len(s.rest) >= 8 { // of the side that connected
-		if s.known = true; wire.Code(binary.BigEndian.Uint16(s.rest[4:])) == wire.PInitialMeta {
+		s.known = true
+		if wire.Code(binary.BigEndian.Uint16(s.rest[4:])) == wire.PInitialMeta {
 			s.stream = wire.Control
 		}
 	}

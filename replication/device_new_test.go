@@ -73,7 +73,8 @@ func TestVolumeLeaves(t *testing.T) {
 		if r.answers[id] != 0 || ask == nil || ask.Volume != 1 || ask.Mask != wire.StateConn || ask.Value.Conn() != uint8(state.Off) {
 			t.Fatalf("%d answers, asked %+v", r.answers[id], ask)
 		}
-		if r.command(Command{Kind: CmdPrimary}); r.c.role == state.Primary || r.last(wire.PStateChgReq) != ask {
+		r.command(Command{Kind: CmdPrimary})
+		if r.c.role == state.Primary || r.last(wire.PStateChgReq) != ask {
 			t.Fatalf("%s: promoted with a volume that goes", name)
 		}
 		end(r)

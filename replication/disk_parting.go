@@ -24,7 +24,8 @@ const (
 
 // divergeAtAttach begins the divergence of a disk that has just been attached.
 func (d *Device) divergeAtAttach() {
-	if d.divergence.End(); d.store.Flags()&md.Consistent != 0 {
+	d.divergence.End()
+	if d.store.Flags()&md.Consistent != 0 {
 		d.diverge(^d.c.self(), 0)
 		d.divergence.IsOfAttach = true
 	}

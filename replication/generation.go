@@ -155,7 +155,8 @@ func (p *PeerDevice) beginGenerationForDisklessPrimary(promoted bool) {
 	if n.role == state.Primary && p.disk < state.Inconsistent && d.disk == state.UpToDate && d.peerHasOurs() && n.usable() {
 		next := d.uuidForPeersLostDisk()
 		if promoted { // The peer had no disk before its promotion either.
-			if next = d.c.random(); n.knowsDrawnGenerations() {
+			next = d.c.random()
+			if n.knowsDrawnGenerations() {
 				next = lostdisk.Drawn(d.gens.Current(), next)
 			}
 		}

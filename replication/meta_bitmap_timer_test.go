@@ -37,7 +37,8 @@ func TestBitmapExchangeStops(t *testing.T) {
 			return waited
 		}
 		if want == state.WFSyncUUID { // the source's handler takes its time: it reads nothing
-			if wait(600); r.n().state != state.Connected || r.count(wire.PStateChgReq) != 1 {
+			wait(600)
+			if r.n().state != state.Connected || r.count(wire.PStateChgReq) != 1 {
 				t.Fatalf("%v, asked %d times", r.n().state, r.count(wire.PStateChgReq))
 			}
 			r.control(wire.Packet{Code: wire.PStateChgReply, RetCode: int32(state.SSNothingToDo)})

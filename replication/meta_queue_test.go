@@ -30,7 +30,8 @@ func TestDetachingTargetFlushesBeforeItStoresClearedBits(t *testing.T) {
 	if r.d().disk != state.Detaching || r.p().weight() != 0 {
 		t.Fatalf("the disk is %v with %d bits, want Detaching with none", r.d().disk, r.p().weight())
 	}
-	if r.release(); r.d().disk != state.Diskless {
+	r.release()
+	if r.d().disk != state.Diskless {
 		t.Errorf("the disk is %v after its flushes, want Diskless", r.d().disk)
 	}
 }
@@ -44,7 +45,8 @@ func TestNextDiskOwesNoFlushOfTheLast(t *testing.T) {
 	ask := *r.last(wire.PRSDataRequest)
 	r.data(wire.Packet{Code: wire.PRSDataReply, Sector: ask.Sector, BlockID: wire.IDSyncer, DataLen: ask.Size})
 	r.d().metaError()
-	if r.step(Event{Kind: EvTick}); r.d().disk != state.Diskless {
+	r.step(Event{Kind: EvTick})
+	if r.d().disk != state.Diskless {
 		t.Fatalf("the disk is %v, want Diskless", r.d().disk)
 	}
 	r.command(Command{Kind: CmdDisconnect, Peer: rigPeer, Force: true})
@@ -53,7 +55,8 @@ func TestNextDiskOwesNoFlushOfTheLast(t *testing.T) {
 	r.p().setOutOfSync(0, 8)
 	r.holdDisk = func(io DiskIO) bool { return io.Op == OpFlush }
 	before := r.d().status().BMWrites
-	if r.command(Command{Kind: CmdDetach, Force: true}); r.d().status().BMWrites == before {
+	r.command(Command{Kind: CmdDetach, Force: true})
+	if r.d().status().BMWrites == before {
 		t.Error("the bitmap waits for a flush")
 	}
 }

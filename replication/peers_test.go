@@ -59,7 +59,8 @@ func (r *rig) write(tag uint16) { r.request(OpWrite, tag, unit.Sector(tag)*64, 4
 func (r *rig) barrier(peer, epoch int) {
 	for _, o := range r.sent {
 		if p := &o.Packet; int(o.Conn) == peer && p.Code == wire.PBarrier {
-			if epoch--; epoch < 0 {
+			epoch--
+			if epoch < 0 {
 				size := uint32(0)
 				for i := r.c.tl.head; i >= 0; i = r.c.tl.at(i).next {
 					if q := r.c.tl.at(i); q.epoch == p.Barrier && q.net[peer]&expBarrAck != 0 && q.net[peer]&netDone == 0 && q.isWrite() {

@@ -129,7 +129,8 @@ func (s *stranger) raw() {
 	h := wire.Header{Code: wire.Code(s.n(0x60)), Volume: uint16(s.n(8) / 7), Stream: []wire.Stream{wire.Data, wire.Control}[s.n(2)]}
 	body := make([]byte, s.n(128))
 	for i := range body {
-		if body[i] = byte(s.n(256)); len(s.src.b) == 0 {
+		body[i] = byte(s.n(256))
+		if len(s.src.b) == 0 {
 			return
 		}
 	}

@@ -54,7 +54,8 @@ func (m *mischief) answer() (wire.Stream, wire.Packet) {
 	case wire.PBarrier:
 		p = wire.Packet{Code: wire.PBarrierAck, Barrier: o.Barrier, SetSize: uint32(1 + m.n(3))}
 	case wire.PDataRequest:
-		if p.Code = wire.PNegDReply; m.n(3) > 0 {
+		p.Code = wire.PNegDReply
+		if m.n(3) > 0 {
 			p.Code, p.DataLen, p.Size = wire.PDataReply, o.Size, 0
 			return wire.Data, p
 		}

@@ -55,7 +55,8 @@ func TestFlushOutlivesResync(t *testing.T) {
 		r.request(OpWrite, 0, 4096, 4096)
 		r.ackWrite()
 		r.request(OpFlush, 1, 0, 0)
-		if r.ticks(); row.ended {
+		r.ticks()
+		if row.ended {
 			ask := r.last(wire.PRSDataRequest)
 			r.data(wire.Packet{Code: wire.PRSDataReply, Sector: ask.Sector, BlockID: wire.IDSyncer, DataLen: ask.Size})
 		}

@@ -210,7 +210,8 @@ func (c *Core) complete(r *Request) bool {
 		}
 	}
 	if ok && !doneHere && r.op != OpRead && d.lacksLeftBehindAck() {
-		if ok = false; d.leftBehindAckMayCome() {
+		ok = false
+		if d.leftBehindAckMayCome() {
 			d.holdForLeftBehindAck(r)
 			return false
 		}
@@ -223,7 +224,8 @@ func (c *Core) complete(r *Request) bool {
 		return false
 	}
 	if ok && !all && r.isWrite() && c.isCluster() && r.isLackedByGoodDisk() {
-		if ok = false; !c.failIO {
+		ok = false
+		if !c.failIO {
 			c.requeue(r)
 			return false
 		}

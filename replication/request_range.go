@@ -106,7 +106,8 @@ func (c *Core) largestRange(op Op) uint32 {
 // endPiece is called in place of the answer to a request that has had a turn. It reports whether a remainder is left,
 // which then takes over the tag. The remainder goes before the other ranges, so that tags become free one by one.
 func (d *Device) endPiece(r *Request) (goesOn bool) {
-	if d.turns.running--; d.turns.running == 0 {
+	d.turns.running--
+	if d.turns.running == 0 {
 		d.endTurn()
 	}
 	if r.rest == 0 || r.errno != 0 {
@@ -135,7 +136,8 @@ func (d *Device) endTurn() {
 	if t.size == smallestTurn || took < t.overhead {
 		t.overhead = took
 	}
-	switch aim = max(aim, 2*t.overhead); { // Smaller turns would not be much shorter.
+	aim = max(aim, 2*t.overhead)
+	switch { // Smaller turns would not be much shorter.
 	case took > aim:
 		t.size = t.begun * unit.Sector(aim*256/took) / 256
 	case took < aim*3/4 && t.begun >= t.size/2:

@@ -253,7 +253,8 @@ func TestPaceBesideLightWork(t *testing.T) {
 			}
 		}
 		speed, rate := 100*undisturbed/length, 100*int64(x.replies)*link/length
-		if t.Logf("requests of %d ns keep %d %% of their speed, and the resync %d %% of its rate", alone, speed, rate); speed < 50 || rate < 50 {
+		t.Logf("requests of %d ns keep %d %% of their speed, and the resync %d %% of its rate", alone, speed, rate)
+		if speed < 50 || rate < 50 {
 			t.Error("one of them has less than half")
 		}
 	}

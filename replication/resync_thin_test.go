@@ -71,7 +71,8 @@ func TestThinTargetWritesOnlyData(t *testing.T) {
 		return false
 	}
 	asked := r.answerRequests(0, func(b unit.Bit) bool { return slices.Contains(data, b) })
-	if slices.Sort(written); !slices.Equal(written, data) || cleared != rigBits-len(data) {
+	slices.Sort(written)
+	if !slices.Equal(written, data) || cleared != rigBits-len(data) {
 		t.Errorf("blocks %v were written and %d were cleared", written, cleared)
 	}
 	if len(asked) > 140 || r.p().repl != state.Established || r.d().disk != state.UpToDate {
@@ -107,7 +108,8 @@ func TestClearingFollowsOptions(t *testing.T) {
 		r.target(1)
 		r.thin()
 		var io DiskIO
-		if r.p().clearing(&io); io != c.want {
+		r.p().clearing(&io)
+		if io != c.want {
 			t.Errorf("granularity %d, trusted %v: %+v", c.granularity, c.trusted, io)
 		}
 	}
@@ -167,7 +169,8 @@ func TestUnexpectedSplit(t *testing.T) {
 			r.thin()
 			k.Sector = 256
 		}
-		if r.control(k); r.p().established() {
+		r.control(k)
+		if r.p().established() {
 			t.Errorf("agreed %v: the connection has stayed", agreed)
 		}
 	}
@@ -201,7 +204,8 @@ func TestRateNamedDuringResync(t *testing.T) {
 	r.target(rigBits)
 	before := r.count(wire.PRSDataRequest)
 	r.tune()
-	if r.step(Event{Kind: EvTick}); r.count(wire.PRSDataRequest) != before {
+	r.step(Event{Kind: EvTick})
+	if r.count(wire.PRSDataRequest) != before {
 		t.Errorf("%d requests are under way, %d were before", r.count(wire.PRSDataRequest), before)
 	}
 }
@@ -214,7 +218,8 @@ func TestAutomaticWaitsAfterRefusal(t *testing.T) {
 	if n := r.count(wire.PRSDataRequest); n != 1 {
 		t.Fatalf("%d requests at once", n)
 	}
-	if r.ticks(); r.count(wire.PRSDataRequest) != 2 {
+	r.ticks()
+	if r.count(wire.PRSDataRequest) != 2 {
 		t.Errorf("%d requests after the tick", r.count(wire.PRSDataRequest))
 	}
 }

@@ -63,7 +63,8 @@ func TestOpenerDoesNotGoOnAlone84(t *testing.T) {
 	if r.replies[id] != state.SSNeedConnection || r.c.Primary() {
 		t.Errorf("an opener: %v", r.replies[id])
 	}
-	if r.command(Command{Kind: CmdPrimary}); !r.c.Primary() {
+	r.command(Command{Kind: CmdPrimary})
+	if !r.c.Primary() {
 		t.Error("an administrator is refused, too")
 	}
 }

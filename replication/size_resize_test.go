@@ -479,7 +479,8 @@ func TestResizeAndVerify(t *testing.T) {
 	if id := r.command(Command{Kind: CmdVerify, Peer: rigPeer}); r.replies[id] != state.SSResyncRunning {
 		t.Errorf("a verify of ours: %v", r.replies[id])
 	}
-	if r.sizes(rigSectors, rigSectors, 0); r.p().repl != state.SyncSource {
+	r.sizes(rigSectors, rigSectors, 0)
+	if r.p().repl != state.SyncSource {
 		t.Errorf("then: %v", r.p().repl)
 	}
 }

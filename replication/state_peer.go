@@ -144,7 +144,8 @@ func (p *PeerDevice) refuseUnexpectedDisk(disk state.Disk) bool {
 		return false
 	}
 	if d := p.dev; d.c.isCluster() && p.conn.sendsReports() && d.store.Version() == md.V09 {
-		if d.allotSlot(p, true); p.slot >= 0 {
+		d.allotSlot(p, true)
+		if p.slot >= 0 {
 			d.countAbsent()
 			d.store.Sync(nil)
 			return false

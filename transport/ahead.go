@@ -40,10 +40,12 @@ func (l *Link) readAhead(r *reader) bool {
 func (l *Link) readAheadEnded(r *reader) {
 	a := &l.ahead
 	a.filled, a.isReading = int(max(l.receiving.ended(), 0)), false
-	if l.receiving.stalled = a.filled == 0; !a.isAwaited {
+	l.receiving.stalled = a.filled == 0
+	if !a.isAwaited {
 		return
 	}
-	switch a.isAwaited, r.flying = false, false; l.phase {
+	a.isAwaited, r.flying = false, false
+	switch l.phase {
 	case up:
 		l.parse(r)
 	case flushing, lingering:

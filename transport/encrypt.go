@@ -71,7 +71,8 @@ func (s *encrypter) sent(res int32) int32 {
 	if s.plain == 0 || res < 0 {
 		return res
 	}
-	if s.records = s.records[res:]; len(s.records) > 0 {
+	s.records = s.records[res:]
+	if len(s.records) > 0 {
 		return -int32(unix.EAGAIN)
 	}
 	res, s.plain = int32(s.plain), 0
@@ -90,7 +91,8 @@ type decrypter struct {
 // prepare begins a receive into first, and then into second. It returns the room for records, or nil if none are needed.
 func (o *decrypter) prepare(first, second []byte) []byte {
 	o.into = [2][]byte{first, second}
-	if o.isNop = o.cipher.HasMore() || o.cipher.Failure() != nil; o.isNop {
+	o.isNop = o.cipher.HasMore() || o.cipher.Failure() != nil
+	if o.isNop {
 		return nil
 	}
 	return o.cipher.Room(o.room)
@@ -103,7 +105,8 @@ func (o *decrypter) receive(s *uring.SQE, fd int, first, second []byte, most int
 		s.Nop()
 		return
 	}
-	if s.Recv(fd, room[:min(len(room), most)], unix.MSG_NOSIGNAL); o.drained {
+	s.Recv(fd, room[:min(len(room), most)], unix.MSG_NOSIGNAL)
+	if o.drained {
 		s.PollFirst()
 	}
 }
@@ -122,7 +125,8 @@ func (o *decrypter) received(res int32, flags uint32) (int32, uint32) {
 	if n == len(o.into[0]) {
 		n += o.cipher.Decrypt(o.into[1])
 	}
-	if o.into, flags = [2][]byte{}, 0; o.cipher.HasMore() || !o.drained {
+	o.into, flags = [2][]byte{}, 0
+	if o.cipher.HasMore() || !o.drained {
 		flags = uring.CQESockNonempty
 	}
 	if n == 0 && o.cipher.Failure() == nil {

@@ -49,7 +49,8 @@ func (l *Link) fail(r Down, err error) {
 		l.ring.SQE().CancelFD(fd).SetToken(l.token(opAbort, 0))
 		l.inflight++
 	}
-	if l.checkChain(); l.keepalive.busy {
+	l.checkChain()
+	if l.keepalive.busy {
 		l.expedite()
 	}
 	if l.timer {

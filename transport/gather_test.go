@@ -72,7 +72,8 @@ func (a *acker) turn() (acks int, busy bool) {
 func (a *acker) untilAsleep() (messages []int, all int) {
 	for busy := true; busy; {
 		var acks int
-		if acks, busy = a.turn(); acks > 0 {
+		acks, busy = a.turn()
+		if acks > 0 {
 			messages, all = append(messages, acks), all+acks
 		}
 	}

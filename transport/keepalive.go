@@ -143,7 +143,8 @@ func (l *Link) expedite() {
 func (l *Link) expedited() {
 	k, q := &l.keepalive, &l.send[index(wire.Control)]
 	k.asked = false
-	switch l.checkChain(); {
+	l.checkChain()
+	switch {
 	case k.busy:
 		l.expedite()
 	case !q.flying:

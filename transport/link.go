@@ -297,7 +297,8 @@ func (l *Link) Stop(why string) {
 	}
 	l.phase, l.reason, l.err = flushing, DownDropped, errors.New(why)
 	l.startTimer()
-	if l.checkChain(); l.keepalive.busy {
+	l.checkChain()
+	if l.keepalive.busy {
 		l.expedite()
 	}
 	for i := range l.read {
@@ -345,7 +346,8 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 		l.sent(&l.send[i], l.sending.ended())
 	case opKick:
 		r := &l.read[i]
-		if r.kicked = false; !r.flying {
+		r.kicked = false
+		if !r.flying {
 			l.parse(r)
 		}
 	case opTimer:

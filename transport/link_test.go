@@ -129,7 +129,8 @@ func trafficTest(t *testing.T, alg string, streams connect) {
 	})
 	same(t, b.got, fromA)
 	same(t, a.got, fromB)
-	if b.keep = false; len(b.pool.free) == 0 {
+	b.keep = false
+	if len(b.pool.free) == 0 {
 		b.pool.Put(1)
 	}
 	finish(t, r, a, b)

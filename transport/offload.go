@@ -68,7 +68,8 @@ func (b *offload) end(bell int) {
 // takes reports whether the next send or receive, which has so many bytes of large payloads, is offloaded.
 func (b *offload) takes(bulk int) bool {
 	pays := bulk >= offloadBytes && !b.stalled
-	if b.stalled = false; !pays && b.failure == 0 {
+	b.stalled = false
+	if !pays && b.failure == 0 {
 		return false
 	}
 	if !b.hasBell {
@@ -89,7 +90,8 @@ func (l *Link) startOffload(b *offload, op uint8) {
 
 // ended returns the result of the work.
 func (b *offload) ended() int32 {
-	if b.running.Wait(); b.panicked != nil {
+	b.running.Wait()
+	if b.panicked != nil {
 		panic(b.panicked)
 	}
 	return b.result

@@ -151,7 +151,8 @@ func TestOffload_ErrorIsNotLost(t *testing.T) {
 			run(t, r, func() bool { return a.link.read[0].ended })
 			_ = unix.Close(fb[1])
 			run(t, r, func() bool { return len(a.downs) > 0 })
-			if expectDown(t, a, DownNetwork, "reset"); len(a.got) != 4 {
+			expectDown(t, a, DownNetwork, "reset")
+			if len(a.got) != 4 {
 				t.Errorf("%d writes have arrived, want 4", len(a.got))
 			}
 			finish(t, r, a)

@@ -160,7 +160,8 @@ func (l *Link) sendNext(q *sendQueue) {
 // by the time that the last is.
 func (l *Link) moved() {
 	n := l.o.Renewal
-	if n.moves++; n.moves < 4 {
+	n.moves++
+	if n.moves < 4 {
 		return
 	}
 	n.asked, n.offered, n.moves = false, false, 0

@@ -61,7 +61,8 @@ func testRenewal(t *testing.T, streams connect) {
 		}
 		switch {
 		case late > 0:
-			if late--; late == 0 {
+			late--
+			if late == 0 {
 				offer(b, fb)
 			}
 		case isDue(a) && isDue(b):

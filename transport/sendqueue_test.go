@@ -65,7 +65,8 @@ func sendQueueTest(t *testing.T, seed uint64) {
 			ends = append(ends, total)
 			continue
 		}
-		if q.fill(); q.batch == 0 {
+		q.fill()
+		if q.batch == 0 {
 			continue
 		}
 		b := listed(&q.msg)

@@ -96,7 +96,8 @@ func (l *Link) chunkReceived(r *reader, n uint32) {
 	o := r.order
 	f := &o.lane.flows[r.index]
 	o.lane.Carried(uint64(n))
-	if f.chunk.Bytes -= n; f.chunk.Bytes == 0 {
+	f.chunk.Bytes -= n
+	if f.chunk.Bytes == 0 {
 		l.receiveHeader(o.lane, int(r.index))
 		o.number, o.lane = o.number+1, nil
 	}

@@ -67,9 +67,11 @@ func (n *lane) queued() int {
 func (l *Link) chunkTaken(c *cutter, n uint64) uint64 {
 	ofHeader := min(n, lanes.HeaderLen-min(c.taken, lanes.HeaderLen))
 	c.lane.Carried(n - ofHeader)
-	if c.taken += n; c.taken == lanes.HeaderLen+c.bytes {
+	c.taken += n
+	if c.taken == lanes.HeaderLen+c.bytes {
 		leaving := c.lane.leaving
-		if c.lane, c.taken = nil, 0; leaving {
+		c.lane, c.taken = nil, 0
+		if leaving {
 			l.retire()
 		}
 	}

@@ -59,7 +59,8 @@ func (l *Link) receive(r *reader) {
 	default:
 		s.Recv(r.fd, b, flags)
 	}
-	if s.SetToken(l.token(opRecv, r.index)); r.drained && r.decrypter.cipher == nil {
+	s.SetToken(l.token(opRecv, r.index))
+	if r.drained && r.decrypter.cipher == nil {
 		s.PollFirst()
 	}
 	l.inflight++
@@ -86,7 +87,8 @@ func (l *Link) received(r *reader, res int32, flags uint32) {
 	case l.phase != up:
 		l.receive(r)
 	default:
-		if l.got(r, int(res)); r.into {
+		l.got(r, int(res))
+		if r.into {
 			r.behind = !r.drained
 		}
 		l.parse(r)
@@ -179,7 +181,8 @@ func (l *Link) deliver(r *reader) {
 
 // transmit submits a SENDMSG of what is queued.
 func (l *Link) transmit(q *sendQueue) {
-	if q.prepare(); q.stream == wire.Data && l.sending.takes(q.bulk) {
+	q.prepare()
+	if q.stream == wire.Data && l.sending.takes(q.bulk) {
 		q.flying, q.ticket = true, 0
 		l.sending.timeout = offloadTimeout
 		l.startOffload(&l.sending, opOffloadSent)

@@ -15,7 +15,8 @@ type scriptedDeleter []unix.Errno
 
 func (s *scriptedDeleter) answer(op uapi.CmdOp) error {
 	errno := (*s)[0]
-	if *s = (*s)[1:]; errno == 0 {
+	*s = (*s)[1:]
+	if errno == 0 {
 		return nil
 	}
 	return &CommandError{Command: op, Errno: errno}

@@ -53,7 +53,8 @@ func freeze(path string) (frozen []*os.File, err error) {
 		if f == nil {
 			continue
 		}
-		switch err = unix.IoctlSetInt(int(f.Fd()), fiFreeze, 0); err {
+		err = unix.IoctlSetInt(int(f.Fd()), fiFreeze, 0)
+		switch err {
 		case nil:
 			frozen = append(frozen, f)
 			continue

@@ -25,7 +25,8 @@ func adminCommand(flags *flag.FlagSet, o *controller.Options, do func(context.Co
 		defer stop(nil)
 		limit := time.AfterFunc(listingTimeout, func() { stop(fmt.Errorf("it has taken more than %v", listingTimeout)) })
 		cluster, err := connect(following)
-		if limit.Stop(); err != nil {
+		limit.Stop()
+		if err != nil {
 			return err
 		}
 		return do(ctx, controller.New(*o, cluster, zerolog.Nop()))

@@ -350,7 +350,8 @@ func TestLongRepair(t *testing.T) {
 	t.Log("The command clears the mark when the repository is intact again.")
 	check(t, os.Rename(s.dir+"/saved", pack))
 	var out strings.Builder
-	if check(t, s.running.Repair(t.Context(), c.id, &out)); !strings.Contains(out.String(), "\nwhole\t"+c.id+"@") {
+	check(t, s.running.Repair(t.Context(), c.id, &out))
+	if !strings.Contains(out.String(), "\nwhole\t"+c.id+"@") {
 		t.Errorf("it says: %s", out.String())
 	}
 	c.snapshot("second")

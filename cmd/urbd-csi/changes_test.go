@@ -38,7 +38,8 @@ func (w siteWitness) run(args ...string) string {
 func (s *site) useWitness(w *siteWitness) {
 	s.stopController()
 	o := s.running.Options
-	if o.Witness, o.WitnessTokenFile = "", filepath.Join(s.dir, "token"); w != nil {
+	o.Witness, o.WitnessTokenFile = "", filepath.Join(s.dir, "token")
+	if w != nil {
 		o.Witness = w.address
 		check(s.t, os.WriteFile(o.WitnessTokenFile, []byte(w.run("token", "default")), 0o600))
 	}

@@ -103,7 +103,8 @@ func (c *memoryCluster) Label(_ context.Context, node, id string, isSet bool) er
 			return
 		}
 		n := &c.nodes[i]
-		if n.Labels = slices.DeleteFunc(slices.Clone(n.Labels), func(other string) bool { return other == id }); isSet {
+		n.Labels = slices.DeleteFunc(slices.Clone(n.Labels), func(other string) bool { return other == id })
+		if isSet {
 			n.Labels = append(n.Labels, id)
 		}
 	})
@@ -140,7 +141,8 @@ func (c *memoryCluster) expectHolds(want ...decide.GuardClass) error {
 	for _, g := range c.guards {
 		holds = append(holds, g.Class)
 	}
-	if slices.Sort(holds); !slices.Equal(holds, want) {
+	slices.Sort(holds)
+	if !slices.Equal(holds, want) {
 		return fmt.Errorf("the guards are %+v", c.guards)
 	}
 	return nil

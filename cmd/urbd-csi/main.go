@@ -135,7 +135,8 @@ func agentCommand(flags *flag.FlagSet) func(context.Context) error {
 	flags.Int64Var(&o.ReservePercent, "reserve-percent", 20, "How much of the pool's file system stays free.")
 	flags.StringVar(&o.KubeletDir, "kubelet-dir", "/var/lib/kubelet", "The kubelet's folder.")
 	flags.Func("volume-group", "A volume group of LVM that may get disks. Repeat it for several.", func(name string) error {
-		if o.Groups = append(o.Groups, name); !volume.IsGroup(name) {
+		o.Groups = append(o.Groups, name)
+		if !volume.IsGroup(name) {
 			return errors.New("give the name of a volume group, with up to 60 letters")
 		}
 		return nil
@@ -201,13 +202,15 @@ func clusterFlags(flags *flag.FlagSet, o *controller.Options) func(context.Conte
 		if err != nil {
 			return nil, fmt.Errorf("%w. Run this in the pod of a controller", err)
 		}
-		if o.AgentPort = uint16(*port); *namespace == "" || *port != uint(o.AgentPort) {
+		o.AgentPort = uint16(*port)
+		if *namespace == "" || *port != uint(o.AgentPort) {
 			return nil, errors.New("give --namespace, and an --agent-port below 65536")
 		}
 		if err := o.Network.UnmarshalText([]byte(os.Getenv(networkEnv))); err != nil {
 			return nil, fmt.Errorf("%w. Correct the chart's csi.replicationNetwork", err)
 		}
-		if o.Location, o.LocationSecret = os.Getenv(locationEnv), os.Getenv(locationSecretEnv); o.Location != "" {
+		o.Location, o.LocationSecret = os.Getenv(locationEnv), os.Getenv(locationSecretEnv)
+		if o.Location != "" {
 			if _, err := backup.ParseDestination(farcopy.ResticPrefix + o.Location); err != nil { // It refuses a location that contains a password.
 				return nil, fmt.Errorf("the chart's csi.backup.location: %w", err)
 			}

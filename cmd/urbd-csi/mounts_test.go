@@ -50,7 +50,8 @@ func TestAPodGetsItsVolumeOrAnError(t *testing.T) {
 	alpha.Shell("cd " + kubeletDir + "; mkdir ../kubelet2 private; ln -s ../kubelet2 link; mount -t tmpfs --make-private private private")
 	for _, path := range []string{"/run/snap/kubelet/a", kubeletDir + "2/b", kubeletDir + "/../kubelet2/c", kubeletDir + "/link/d", kubeletDir + "/link", kubeletDir + "/missing/e", kubeletDir + "/private/f"} {
 		_, err := alpha.NodeStageVolume(once, &csi.NodeStageVolumeRequest{VolumeId: c.id, StagingTargetPath: path, VolumeCapability: c.use})
-		if expectRefusal(t, "staging at "+path, err, "csi.kubeletDir"); err == nil {
+		expectRefusal(t, "staging at "+path, err, "csi.kubeletDir")
+		if err == nil {
 			alpha.Run("umount", path)
 		}
 		expectRefusal(t, "publishing at "+path, publish(c.use, path, false), "csi.kubeletDir")

@@ -49,7 +49,8 @@ func TestLongFullPools(t *testing.T) {
 	alpha.Shell("blkdiscard -f -l 16M " + c.target() + "; blkdiscard -fz -o 16M -l 8M " + c.target() + "; sync " + c.target())
 	for _, n := range s.nodes {
 		var blocks, size int64
-		if must(fmt.Sscan(n.Run("stat", "-c", "%b %s", volume.DiskOf(c.id)), &blocks, &size)); blocks*512 < size {
+		must(fmt.Sscan(n.Run("stat", "-c", "%b %s", volume.DiskOf(c.id)), &blocks, &size))
+		if blocks*512 < size {
 			t.Errorf("the disk of %s has given %d bytes back", n.Name, size-blocks*512)
 		}
 		n.fillPool()

@@ -188,7 +188,8 @@ func (s *site) repeatWhileUnavailable(ctx context.Context, method string, q, r a
 		if code != codes.Unavailable && code != codes.ResourceExhausted && !isTooEarly && !isUncut || ctx.Value(onlyOnce{}) != nil {
 			return err
 		}
-		if s.t.Logf("%s is repeated: %v", method, err); pause.For(ctx, time.Second) != nil {
+		s.t.Logf("%s is repeated: %v", method, err)
+		if pause.For(ctx, time.Second) != nil {
 			return err
 		}
 	}

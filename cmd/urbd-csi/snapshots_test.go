@@ -229,7 +229,8 @@ func TestLongSnapshotsInTrouble(t *testing.T) {
 
 	t.Log("It also outlasts the Secret of its archive.")
 	s.api.edit(func() { delete(s.api.archives, c.id) })
-	if s.awaitReady(q); !s.cut(q).CreationTime.AsTime().Equal(instant) {
+	s.awaitReady(q)
+	if !s.cut(q).CreationTime.AsTime().Equal(instant) {
 		t.Fatalf("the instant was %v, and the snapshot is %v", instant, s.cut(q))
 	}
 
@@ -392,7 +393,8 @@ func TestLongSourcesOfAnotherSize(t *testing.T) {
 	must(s.ControllerExpandVolume(t.Context(), &csi.ControllerExpandVolumeRequest{VolumeId: c.id, CapacityRange: &csi.CapacityRange{RequiredBytes: 12 * mib}}))
 	release()
 	check(t, <-ended)
-	if s.awaitReady(q); s.cut(q).SizeBytes != 12*mib {
+	s.awaitReady(q)
+	if s.cut(q).SizeBytes != 12*mib {
 		t.Errorf("the snapshot is %v", s.cut(q))
 	}
 
@@ -442,7 +444,8 @@ func TestStoredForms(t *testing.T) {
 		`{"volume":"v","disposable":true,"snapshots":[{"name":"s","size":4,"node":"a","task":"K","cut":"2027-01-09T06:00:00.5Z","ready":true,"failure":"f","deleted":true,"repository":"R"}],` +
 			`"newest":"2027-01-09T06:00:00.5Z","sender":"a","unfit":"b","trouble":"t","repository":"R"}`: &volume.Archive{},
 	} {
-		if check(t, jsonform.Unmarshal([]byte(text), into)); string(must(jsonform.Marshal(into))) != text {
+		check(t, jsonform.Unmarshal([]byte(text), into))
+		if string(must(jsonform.Marshal(into))) != text {
 			t.Errorf("%s is read as %+v", text, into)
 		}
 	}

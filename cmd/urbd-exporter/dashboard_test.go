@@ -69,7 +69,8 @@ func TestDashboard(t *testing.T) {
 	names := 0
 	for _, q := range queries {
 		for _, name := range metricName.FindAllString(q, -1) {
-			if names++; !slices.Contains(there, name) {
+			names++
+			if !slices.Contains(there, name) {
 				t.Errorf("%s: the exporter has no %s", q, name)
 			}
 		}

@@ -263,7 +263,8 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 
 func (s sender) checksums(d *control.Device, about []string) {
 	c := health.ChecksumsOf(d)
-	if s.flag(hasChecksums, c != nil, about...); c == nil {
+	s.flag(hasChecksums, c != nil, about...)
+	if c == nil {
 		return
 	}
 	s.put(mismatches, float64(c.Mismatches), about...)

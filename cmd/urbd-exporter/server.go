@@ -68,7 +68,8 @@ func (c *connections) changed(conn net.Conn, state http.ConnState) {
 	if state == http.StateClosed || state == http.StateHijacked {
 		return
 	}
-	if c.open = append(c.open, conn); len(c.open) > c.most {
+	c.open = append(c.open, conn)
+	if len(c.open) > c.most {
 		_ = c.open[0].Close() // Its goroutine gets the error, and ends.
 		c.open = slices.Delete(c.open, 0, 1)
 	}

@@ -61,10 +61,12 @@ func (s *successor) giveBatch(n batchSender, names []string) bool {
 		s.d.log.Error().Err(err).Msg("what is handed over was not closed in order")
 	}
 	var is done
-	if s.failed = s.peer.send(goAhead{Batch: names}); s.failed == nil {
+	s.failed = s.peer.send(goAhead{Batch: names})
+	if s.failed == nil {
 		s.failed = s.awaitDone(&is)
 	}
-	if s.lags = s.lags || s.failed != nil || is.Waits != ""; !s.lags {
+	s.lags = s.lags || s.failed != nil || is.Waits != ""
+	if !s.lags {
 		s.longest, s.began = max(s.longest, time.Since(s.began)), time.Time{}
 	}
 	return s.failed == nil

@@ -132,7 +132,8 @@ func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor
 	if failed != nil {
 		failed.reportFailure()
 	}
-	if err = d.answer(ctx, ctl, taken); ctx.Err() != nil {
+	err = d.answer(ctx, ctl, taken)
+	if ctx.Err() != nil {
 		err = nil // A signal or an upgrade has ended the term, which is no error.
 	}
 	probes.retire()

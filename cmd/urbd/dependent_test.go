@@ -40,7 +40,8 @@ func TestDependentPrimary(t *testing.T) {
 func TestDependentPrimaryEnds(t *testing.T) {
 	looks := 0
 	err := awaitNoDependentPrimary(func() []control.Resource {
-		if looks++; looks > 2 {
+		looks++
+		if looks > 2 {
 			return nil
 		}
 		return []control.Resource{{Connections: []control.Connection{peerOf(genl.RolePrimary, genl.SyncSource, genl.Inconsistent)}}}

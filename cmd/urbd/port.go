@@ -57,7 +57,8 @@ func (d *daemon) listen(ctl *control.Control) error {
 	if d.lender != nil {
 		_ = d.lender.Close() // It is that of our last term.
 	}
-	if d.lender = lender; err != nil {
+	d.lender = lender
+	if err != nil {
 		d.log.Warn().Err(err).Msg("tools in other network namespaces cannot reach this daemon")
 	}
 	return nil

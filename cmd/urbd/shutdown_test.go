@@ -39,7 +39,8 @@ func TestTheDaemonOutlastsItsPrimariesAtAShutdown(t *testing.T) {
 			}, zerolog.Nop())
 			defer stop()
 			signal()
-			if <-ctx.Done(); time.Since(began) != c.want {
+			<-ctx.Done()
+			if time.Since(began) != c.want {
 				t.Errorf("with %s the daemon stops after %v, and should after %v", c.name, time.Since(began), c.want)
 			}
 		})

@@ -15,7 +15,8 @@ func TestUdevRuleIsCopiedToTheHost(t *testing.T) {
 	self := filepath.Join(usr, "sbin/urbd")
 	t.Setenv("URBD_UDEV_RULES_DIR", host)
 	var log bytes.Buffer
-	if offerUdevRule(self, zerolog.New(&log)); !strings.Contains(log.String(), "install 59-urbd.rules there by hand") {
+	offerUdevRule(self, zerolog.New(&log))
+	if !strings.Contains(log.String(), "install 59-urbd.rules there by hand") {
 		t.Errorf("without a rule to copy, the log says %q", &log)
 	}
 	if err := os.CopyFS(filepath.Join(usr, "lib/udev/rules.d"), os.DirFS("../../scripts/dist")); err != nil {

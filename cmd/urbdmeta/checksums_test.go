@@ -59,7 +59,8 @@ func TestWhichDisksGetChecksums(t *testing.T) {
 				default:
 					var said bytes.Buffer
 					e := testEnv(t, "", &said, &said, append([]string{"--force", "12", "v09", name, "internal", "create-md", "1"}, words[1:]...))
-					if e.isForDRBDAdm = words[0] == "drbdadm"; !e.isForDRBDAdm {
+					e.isForDRBDAdm = words[0] == "drbdadm"
+					if !e.isForDRBDAdm {
 						e.argv[0] = words[0]
 					}
 					if e.main() != 0 {

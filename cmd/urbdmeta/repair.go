@@ -37,7 +37,8 @@ func (c *call) repairMD() error {
 }
 
 func (c *call) repairBitmap(f *mdfile.File) (surplus int, err error) {
-	if surplus, err = f.ClearSurplusBits(); surplus > 0 {
+	surplus, err = f.ClearSurplusBits()
+	if surplus > 0 {
 		verb := "Cleared"
 		if c.opt.dryRun {
 			verb = "Found"

@@ -121,7 +121,8 @@ func (s *stream) next(timeout time.Duration) (delta, error) {
 		if s.filter != "" && n.id.ResourceName != s.filter {
 			continue
 		}
-		if s.batch = append(s.batch, n); !n.more {
+		s.batch = append(s.batch, n)
+		if !n.more {
 			return s.applyBatch()
 		}
 	}

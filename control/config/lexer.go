@@ -147,7 +147,8 @@ func (l *lexer) next() token {
 		l.open = append(slices.Clip(l.open), opened{l.keyword, t.pos}) // peek has a copy
 		l.keyword = ""
 	case t.is("}") && len(l.open) > 0:
-		if l.open = l.open[:len(l.open)-1]; len(l.open) == 0 {
+		l.open = l.open[:len(l.open)-1]
+		if len(l.open) == 0 {
 			l.commentedBrace = 0 // All sections have found their ends, so the comment has done no harm.
 		}
 		l.keyword = ""

@@ -92,7 +92,8 @@ func readInTime(name string) ([]byte, error) {
 // read reads a file of the configuration, and counts it toward maxBytes.
 func (p *parser) read(name string) ([]byte, error) {
 	text, err := p.files.ReadFile(name)
-	if p.bytes += len(text); p.bytes > maxBytes {
+	p.bytes += len(text)
+	if p.bytes > maxBytes {
 		return nil, tooLarge(name)
 	}
 	return text, err

@@ -155,7 +155,8 @@ func (v *Volume) place(own, above *VolumeSection) {
 		v.Minor, v.Device = above.Minor, above.Device
 	}
 	v.Disk = own.Disk
-	if v.hostsDisk = own.Disk != ""; !v.hostsDisk {
+	v.hostsDisk = own.Disk != ""
+	if !v.hostsDisk {
 		v.Disk = above.Disk
 	}
 	v.MetaDisk, v.MetaIndex = own.MetaDisk, own.MetaIndex

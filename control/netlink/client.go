@@ -182,7 +182,8 @@ func (c *Client) unicast() (frame, error) {
 			if err := c.probe(); err != nil || c.replaced() {
 				return frame{}, ErrGone
 			}
-			if silent += probeEvery; silent%ownerCheckDelay == 0 {
+			silent += probeEvery
+			if silent%ownerCheckDelay == 0 {
 				if err := checkOwner(c.server); err != nil {
 					return frame{}, err
 				}

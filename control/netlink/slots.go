@@ -45,7 +45,8 @@ func (p *requestSlots) free(uid uint32) {
 		return
 	}
 	p.others--
-	if p.of[uid]--; p.of[uid] == 0 {
+	p.of[uid]--
+	if p.of[uid] == 0 {
 		delete(p.of, uid)
 	}
 }

@@ -49,7 +49,8 @@ func TestDepartedOpener(t *testing.T) {
 	open := func() { b.ublk.busy[101], b.ublk.writers = []ublk.Holder{{PID: 7, Comm: "dd", How: "open"}}, true }
 
 	b.ublk.change(open)
-	if r.admitOpener(101, true); r.openCount.Load() != 0 {
+	r.admitOpener(101, true)
+	if r.openCount.Load() != 0 {
 		t.Error("a promotion waited for the Primary to go")
 	}
 	b.ublk.change(func() { clear(b.ublk.busy) })
@@ -57,11 +58,13 @@ func TestDepartedOpener(t *testing.T) {
 	b.await("a Secondary", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
 		return c.Role == genl.RoleSecondary
 	})
-	if r.admitOpener(101, true); r.isPrimary() {
+	r.admitOpener(101, true)
+	if r.isPrimary() {
 		t.Error("promoted for nobody")
 	}
 	b.ublk.change(open)
-	if r.admitOpener(101, true); !r.isPrimary() {
+	r.admitOpener(101, true)
+	if !r.isPrimary() {
 		t.Error("not promoted for a writer")
 	}
 }
@@ -100,7 +103,8 @@ func TestCommandAfterLastClose(t *testing.T) {
 			must(t, "secondary", a.Secondary(t.Context(), "r", false))
 			r, _ := a.findMinor(100)
 			a.ublk.change(func() { a.ublk.busy[100], a.ublk.writers = []ublk.Holder{{PID: 7, Comm: "dd", How: "open"}}, true })
-			if r.admitOpener(100, true); !r.isPrimary() {
+			r.admitOpener(100, true)
+			if !r.isPrimary() {
 				t.Fatal("the writer has not promoted the node")
 			}
 			r.reconcileOnce()
@@ -133,7 +137,8 @@ func TestPeerDisconnectsAfterLastClose(t *testing.T) {
 		must(t, "secondary", a.Secondary(t.Context(), "r", false))
 		r, _ := a.findMinor(100)
 		a.ublk.change(func() { a.ublk.busy[100], a.ublk.writers = []ublk.Holder{{PID: 7, Comm: "dd", How: "open"}}, true })
-		if r.admitOpener(100, true); !r.isPrimary() {
+		r.admitOpener(100, true)
+		if !r.isPrimary() {
 			t.Fatal("the writer has not promoted the node")
 		}
 		r.reconcileOnce()

@@ -202,7 +202,8 @@ func TestFailedPromotionChangesNothing(t *testing.T) {
 	ctx := context.Background()
 	for command, code := range map[string]genl.RetCode{"add": genl.ErrMinorOrVolumeExists, "set-params": genl.ErrInvalidRequest, "open": genl.ErrInvalidRequest} {
 		n := newTestNode(t, 0)
-		if n.ublk.broken = command; command == "add" {
+		n.ublk.broken = command
+		if command == "add" {
 			n.ublk.devs[100] = &fakeDevice{} // This device belongs to another server.
 		}
 		n.up(tcptest.Addr(t), tcptest.Addr(t))
@@ -220,7 +221,8 @@ func TestFailedPromotionChangesNothing(t *testing.T) {
 			t.Errorf("%s fails: %v, the meta data have changed", command, err)
 		}
 		n.ublk.change(func() {
-			if n.ublk.broken = ""; command == "add" {
+			n.ublk.broken = ""
+			if command == "add" {
 				delete(n.ublk.devs, 100)
 			}
 		})

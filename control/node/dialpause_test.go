@@ -27,7 +27,8 @@ func TestPauseAfterFailedHandshakes(t *testing.T) {
 				t.Errorf("the pause after %d failures is %v, want %v", failures, n.pause(), pause)
 			}
 		}
-		if n.note(ending); n.pause() != 0 {
+		n.note(ending)
+		if n.pause() != 0 {
 			t.Errorf("%s, and the pause is still %v", name, n.pause())
 		}
 	}

@@ -64,7 +64,8 @@ func TestEventsNeverHoldUpTheEngine(t *testing.T) {
 	var lost, suspended bool // The publisher's mu guards them.
 	n.Subscribe(func(batch []control.Event) {
 		for _, e := range batch {
-			if lost = lost || e.Lost; e.Object == control.ObjectResource {
+			lost = lost || e.Lost
+			if e.Object == control.ObjectResource {
 				suspended = e.Resource.Info.Susp
 			}
 		}

@@ -180,7 +180,8 @@ func (u *fakeUblk) remove(id int) error {
 		if d.queue != nil {
 			return errors.New("deleted while served")
 		}
-		if d.gone = true; !u.unclosed[id] {
+		d.gone = true
+		if !u.unclosed[id] {
 			delete(u.devs, id)
 		}
 		return nil

@@ -194,7 +194,8 @@ func TestLastCloseWaitsForNextDaemon(t *testing.T) {
 		t.Error("the read is not answered")
 	}
 	close(lastClose)
-	if a.find("r").reconcileOnce(); !a.ublk.IsReadOnly(100) {
+	a.find("r").reconcileOnce()
+	if !a.ublk.IsReadOnly(100) {
 		t.Error("the device is writable")
 	}
 }

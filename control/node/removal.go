@@ -66,7 +66,8 @@ func (m *removal) addFacts(f *genl.ResourceFacts) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.called, func(_ string, at time.Time) bool { return time.Since(at) > callLifetime })
-	if f.RemovedBy = m.by; len(m.called) > 0 {
+	f.RemovedBy = m.by
+	if len(m.called) > 0 {
 		f.RemovedCallers = fitNetlink(prose.List(slices.Sorted(maps.Keys(m.called)), "and"))
 	}
 }

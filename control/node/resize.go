@@ -141,7 +141,8 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	}
 	hadChecksums, zeroes := b.Checksums != nil, !asked && b.MD.Super.RoomLimit != 0 && !p.KeepData && !p.NoResync
 	before := b.Zeroing()
-	switch res = r.prepareRoom(v, b, k, p, asked); {
+	res = r.prepareRoom(v, b, k, p, asked)
+	switch {
 	case r.backingOf(v) != b: // A forced detach does not wait for the admin lock.
 		return control.Code(genl.ErrNoDisk)
 	case res.Code == resizeLater && p.OnlyRoom:

@@ -86,7 +86,8 @@ func (f *farm) startWriting(i int, stop *atomic.Bool, writes *atomic.Int64, left
 		if errno != 0 {
 			f.t.Errorf("write on r%d: errno %d", i, errno)
 		}
-		if writes.Add(1); errno != 0 || stop.Load() {
+		writes.Add(1)
+		if errno != 0 || stop.Load() {
 			left.Done()
 			return
 		}

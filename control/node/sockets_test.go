@@ -70,7 +70,8 @@ func TestSockets(t *testing.T) {
 		noError(t, a.AwaitRecovery(ctx))
 	}
 	report, err := io.ReadAll(said)
-	if noError(t, err); load.Wait() != nil {
+	noError(t, err)
+	if load.Wait() != nil {
 		t.Fatalf("a client noticed that the daemon was replaced:\n%s", report)
 	}
 	a.qemu("read -P 3 4M 1M", "write -P 4 5M 1M")
@@ -258,7 +259,8 @@ func TestSocketBecomesBlockDevice(t *testing.T) {
 		t.Error("there is a socket beside the block device")
 	}
 	_, err := io.WriteString(in, "write 0 4k\n")
-	if noError(t, err, in.Close()); user.Wait() == nil {
+	noError(t, err, in.Close())
+	if user.Wait() == nil {
 		t.Error("a client of before writes beside the block device")
 	}
 }

@@ -48,7 +48,8 @@ func TestStaleUser(t *testing.T) {
 			if c.hasNoDaemon {
 				a.stop()
 			}
-			if a.keepOpen(100); c.reads {
+			a.keepOpen(100)
+			if c.reads {
 				noError(t, a.live(100).queue.Read(0, make([]byte, 4096)))
 			} else if !c.hasNoDaemon {
 				a.find("r").reconcileOnce()
@@ -245,7 +246,8 @@ func TestStaleClient(t *testing.T) {
 	noError(t, err, err2, reader.Start())
 	_, err = io.WriteString(commands, "read 0 4k\n")
 	line, err2 := bufio.NewReader(answers).ReadString('\n')
-	if noError(t, err, err2); !strings.Contains(line, "read 4096/4096") {
+	noError(t, err, err2)
+	if !strings.Contains(line, "read 4096/4096") {
 		t.Fatalf("the reader says %q", line)
 	}
 

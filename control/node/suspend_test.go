@@ -97,7 +97,8 @@ func TestSuspendedRestart(t *testing.T) {
 	}
 	n.stop()
 	n.restart()
-	if n.live(100); n.Snapshot()[0].Info.Susp {
+	n.live(100)
+	if n.Snapshot()[0].Info.Susp {
 		t.Error("suspended again")
 	}
 }

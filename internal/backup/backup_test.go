@@ -366,7 +366,8 @@ func TestLargeVolumeTakesLittleMemory(t *testing.T) {
 	calls := 0
 	measure := func(o *Options) {
 		o.Progress = func(step Step, _, _ int64) {
-			if calls++; step == Copying && calls%8 == 0 {
+			calls++
+			if step == Copying && calls%8 == 0 {
 				runtime.GC()
 				live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 				metrics.Read(live)
@@ -382,7 +383,8 @@ func TestLargeVolumeTakesLittleMemory(t *testing.T) {
 		}
 		r = n.backUp(t, p, keep(Retention{Last: 1}), measure)
 	}
-	if t.Logf("both sides together have had %d MiB", peak/mib); peak == 0 || peak > 40*mib {
+	t.Logf("both sides together have had %d MiB", peak/mib)
+	if peak == 0 || peak > 40*mib {
 		t.Error("that is too much")
 	}
 	expectBackup(t, p, "", n.snapshot())

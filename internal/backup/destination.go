@@ -64,7 +64,8 @@ func ParseDestination(text string) (Destination, error) {
 		host, path = m[1]+m[2], m[3]
 	}
 	if isRemote && !strings.Contains(host, "/") {
-		if p = (Destination{Host: host, Path: path}); !hostName().MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
+		p = (Destination{Host: host, Path: path})
+		if !hostName().MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
 			return Destination{}, fmt.Errorf("%.64q is no name of a host. Write ./ before a folder on this machine whose name has a colon", host)
 		}
 		p.Path = strings.TrimPrefix(p.Path, "~/") // A relative path begins in the home folder anyway.

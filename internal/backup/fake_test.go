@@ -134,7 +134,8 @@ func (v *fakeView) Broken() <-chan struct{} { return nil }
 func (v *fakeView) Err() error              { return nil }
 
 func (v *fakeView) Thaw() {
-	if v.isThawed = true; v.n.meanwhile != nil {
+	v.isThawed = true
+	if v.n.meanwhile != nil {
 		v.n.meanwhile()
 	}
 }
@@ -301,7 +302,8 @@ func expectBackup(t failer, p Destination, name string, want map[int]content) {
 		err := r.Read(context.Background(), v.Number, func(b *block.Batch) error {
 			return b.Each(func(run block.Run, data []byte, _ []block.Hash) error {
 				for number := run.First; number < run.End(); number, data = number+1, data[block.Size:] {
-					if delete(missing, number); !bytes.Equal(data[:block.Size], c.block(number)) {
+					delete(missing, number)
+					if !bytes.Equal(data[:block.Size], c.block(number)) {
 						return fmt.Errorf("block %d differs", number)
 					}
 				}

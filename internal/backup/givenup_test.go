@@ -31,7 +31,8 @@ func TestBackupContinuesAfterOneThatIsAhead(t *testing.T) {
 				}
 				for range 2 {
 					// The removed node is refused also before the first new backup, and where it follows that by its generation.
-					if lost.now = last.now; holder == model.GivenUp {
+					lost.now = last.now
+					if holder == model.GivenUp {
 						if _, err := lost.try(p); !errors.Is(err, ErrForeign) {
 							t.Errorf("the removed node gets %v", err)
 						}
@@ -41,7 +42,8 @@ func TestBackupContinuesAfterOneThatIsAhead(t *testing.T) {
 				expectBackup(t, p, "", last.snapshot())
 				expectBackup(t, p, ahead.Name, stored)
 				l, err := p.List(t.Context(), io.Discard)
-				if must(t, err); len(l.Backups) != 2 || !slices.Equal(l.Backups[0].Pins, []string{holder}) {
+				must(t, err)
+				if len(l.Backups) != 2 || !slices.Equal(l.Backups[0].Pins, []string{holder}) {
 					t.Errorf("the folder has %+v", l.Backups)
 				}
 			})

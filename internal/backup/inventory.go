@@ -21,7 +21,8 @@ import (
 // saved destination, or else to a resource without one that this node has backed up there.
 func (p Destination) memory() restic.Memory {
 	m := restic.Memory{VarLib: folders.VarLib, Destination: p.String()}
-	if m.Resource = farcopy.ResourceAt(m.Destination); m.Resource != "" {
+	m.Resource = farcopy.ResourceAt(m.Destination)
+	if m.Resource != "" {
 		own := farcopy.KeysOf(m.Destination)
 		m.IsDefault, m.HasNodeKeys = true, own != nil && p.Keys != nil && own.Password == p.Keys.Password && slices.Equal(own.Env, p.Keys.Env)
 		return m

@@ -36,7 +36,8 @@ func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Re
 	if err == nil {
 		err = o.pass(ctx, w, first, Copying, r)
 	}
-	if first.Close(); err != nil || !hasSecondPass {
+	first.Close()
+	if err != nil || !hasSecondPass {
 		return err
 	}
 	second, err := o.OpenView(o.viewOptions(status, first.Info().Mark))

@@ -233,7 +233,8 @@ func keepDifferences(b *block.Batch, theirs []block.Hash) {
 				continue
 			}
 			isZero := hash == block.Hash{}
-			if runs = block.Append(runs, block.Run{First: number, Count: 1, IsZero: isZero}); isZero {
+			runs = block.Append(runs, block.Run{First: number, Count: 1, IsZero: isZero})
+			if isZero {
 				continue
 			}
 			if to != from {

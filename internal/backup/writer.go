@@ -73,7 +73,8 @@ type folderWriter struct {
 }
 
 func (w *folderWriter) Begin(ctx context.Context, q model.Request, progress model.Progress) error {
-	if w.snapshot = q.Snapshot; w.snapshot != "" {
+	w.snapshot = q.Snapshot
+	if w.snapshot != "" {
 		l, err := w.destination.List(ctx, w.stderr)
 		if err == nil {
 			err = l.CheckNewSnapshot(w.snapshot)

@@ -85,7 +85,8 @@ func (f *file) writeAll() {
 	for {
 		f.mu.Lock()
 		next := f.next
-		if f.next = nil; next == nil {
+		f.next = nil
+		if next == nil {
 			close(f.writing)
 			f.writing = nil
 			f.mu.Unlock()

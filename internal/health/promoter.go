@@ -157,7 +157,8 @@ func (j *checker) serviceStatus(s *Service, journal Command) {
 		f.Advise(fmt.Sprintf("If this lasts, 'urbdadm service %s' shows what keeps each node from that.", j.r.Name))
 	}
 	if f.Level == Critical && f.Kind == ServiceDown && status.Phase == servicefile.Standby && (!j.r.Facts.MayPromote || status.Blocker != "") {
-		if f.lastResort = j.forceAdvice(); f.lastResort != "" {
+		f.lastResort = j.forceAdvice()
+		if f.lastResort != "" {
 			f.Next += " " + f.lastResort
 		}
 	}

@@ -63,7 +63,8 @@ func (j *checker) unstoredVotes(v *volume) {
 		f.Risk = "The loss of " + prose.List(fatal, "or") + " could stop I/O."
 	}
 	node := j.Node
-	if f.Peers = v.names(v.cannotStore); !v.Facts.VoteUnstored {
+	f.Peers = v.names(v.cannotStore)
+	if !v.Facts.VoteUnstored {
 		f.Peer, node = f.Peers[0], f.Peers[0]
 	} else if len(f.Peers) == 0 {
 		f.causes, f.effect = []cause{func(other *Finding) bool { return other.Kind == VotesUnwritable && other.Volume == nil }}, f.Reason

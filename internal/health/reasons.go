@@ -104,7 +104,8 @@ func (r remedy) fill(resource, node string, peers []string) (text string, comman
 			if where == "PEER" {
 				c.Node = name
 			}
-			if commands = append(commands, c); !strings.Contains(pattern, "PEER") {
+			commands = append(commands, c)
+			if !strings.Contains(pattern, "PEER") {
 				break
 			}
 		}

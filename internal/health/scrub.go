@@ -214,7 +214,8 @@ func (j *checker) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority boo
 
 // adviseScrubThatWrites names a scrub that needs one Primary. It promotes a node for it, unless a promoter does that.
 func (j *checker) adviseScrubThatWrites(f *Finding, introduction string, scrub Command) {
-	switch introduction = j.repairPreconditions() + introduction; {
+	introduction = j.repairPreconditions() + introduction
+	switch {
 	case j.primaries() == 1:
 		f.Advise(introduction, scrub)
 	case j.primaries() == 0 && !j.Service.movesByItself():

@@ -131,7 +131,8 @@ func DeregisterWitness(remove func(context.Context, string, link.Key) error, w *
 		if key, err = link.ParseKey(text); err == nil {
 			err = remove(ctx, w.Address, key)
 		}
-		if cancel(); !errors.Is(err, link.ErrNoMember) {
+		cancel()
+		if !errors.Is(err, link.ErrNoMember) {
 			break
 		}
 	}

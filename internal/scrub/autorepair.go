@@ -150,7 +150,8 @@ func (k *Manager) saveCorrupt(ctx context.Context, b scrubbed.Block) error {
 				return nil, nil
 			}
 			err := view.Home.Use(statefile.Scrubs, func(dir string) error { return m.file.In(dir).Append(b) })
-			if m.last = b; err != nil {
+			m.last = b
+			if err != nil {
 				m.file = scrubbed.File{}
 			}
 			return nil, err

@@ -197,7 +197,8 @@ func (s *backfiller) survey(ctx context.Context) (pages []uint64, _ error) {
 		for left := found.Pages; left != 0; left &= left - 1 {
 			pages = append(pages, at+uint64(bits.TrailingZeros64(left))*checksum.PageBytes)
 		}
-		if owed += surveyRest * min(time.Since(begun), time.Second); owed >= firstPause {
+		owed += surveyRest * min(time.Since(begun), time.Second)
+		if owed >= firstPause {
 			if err := pause.For(ctx, owed); err != nil {
 				return nil, err
 			}

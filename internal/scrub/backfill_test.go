@@ -85,7 +85,8 @@ func (m member) Repair(_ context.Context, _ uint32, r repair.Range) error {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	s := &m.c.checksums[m.self]
-	if s.compared = append(s.compared, r); s.isInterrupted {
+	s.compared = append(s.compared, r)
+	if s.isInterrupted {
 		return repair.ErrInterrupted
 	}
 	return nil
@@ -221,7 +222,8 @@ func TestCorruptionIsAutoRepairedAndSavedSeparately(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 		c.begin(0, control.ScrubOptions{Undo: s.ID})
-		if c.await(0, slotOneOff, control.ScrubFinished); c.at(0) != [nodes]byte{7, 7, 7} || c.at(5*mib) != [nodes]byte{2, 2, 2} {
+		c.await(0, slotOneOff, control.ScrubFinished)
+		if c.at(0) != [nodes]byte{7, 7, 7} || c.at(5*mib) != [nodes]byte{2, 2, 2} {
 			t.Errorf("after the undo the disks have %v and %v", c.at(0), c.at(5*mib))
 		}
 		files, err := scrubbed.Files(c.homes[0].Path(statefile.Scrubs))
@@ -230,7 +232,8 @@ func TestCorruptionIsAutoRepairedAndSavedSeparately(t *testing.T) {
 			t.Fatalf("%v, %v", files, err)
 		}
 		c.begin(0, control.ScrubOptions{Undo: files[i].Scrub})
-		if c.await(0, slotOneOff, control.ScrubFinished); c.at(0) != [nodes]byte{1, 1, 1} {
+		c.await(0, slotOneOff, control.ScrubFinished)
+		if c.at(0) != [nodes]byte{1, 1, 1} {
 			t.Errorf("after the undo of the day the disks have %v", c.at(0))
 		}
 	})

@@ -183,7 +183,8 @@ func (m member) comparison(ctx context.Context, r compare.Request, data []byte) 
 	c.comparers |= nodeSet(m.self)
 	if c.meddle != nil {
 		seen, absent := c.meddle(r)
-		if answering -= absent; seen != nil {
+		answering -= absent
+		if seen != nil {
 			return *seen, nil
 		}
 	}
@@ -205,7 +206,8 @@ func (m member) comparison(ctx context.Context, r compare.Request, data []byte) 
 		return compare.Result{Outcome: compare.Changed}, nil
 	}
 	for i, disk := range c.disks {
-		if disk[from] = data[0]; c.checksums[i].known != nil {
+		disk[from] = data[0]
+		if c.checksums[i].known != nil {
 			c.checksums[i].known[from] = data[0]
 		}
 	}

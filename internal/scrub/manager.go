@@ -70,7 +70,8 @@ func (k *Manager) Take(from uint8, n Note) {
 	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, OneOff: n.OneOff})
 	// A complete scrub comes in a note of its own, and waits until a latest one is known that is not older.
 	theirs := control.Scrubs{Complete: cmp.Or(n.Complete, k.early[from]), Latest: k.known.Latest}
-	if delete(k.early, from); isStray(theirs.Complete, theirs.Latest) {
+	delete(k.early, from)
+	if isStray(theirs.Complete, theirs.Latest) {
 		k.early[from] = theirs.Complete
 	}
 	merge(&k.known, withoutStrayComplete(theirs))

@@ -51,7 +51,8 @@ func (j *job) giveUp(ctx context.Context) error {
 				continue
 			}
 			var outcome repair.Outcome
-			if outcome, err = j.k.repair(ctx, v.Number, copies, b, repair.Policy{GiveUp: true}); outcome == repair.Repaired {
+			outcome, err = j.k.repair(ctx, v.Number, copies, b, repair.Policy{GiveUp: true})
+			if outcome == repair.Repaired {
 				j.s.Rewritten = 1
 			} else if err == nil {
 				err = repair.ErrInterrupted

@@ -141,7 +141,8 @@ func (p *pacer) sample(ctx context.Context) {
 	p.mu.Unlock()
 	counts, err := p.latencies(ctx)
 	p.mu.Lock()
-	if p.isSampling = false; err != nil {
+	p.isSampling = false
+	if err != nil {
 		return // The comparison is going to meet the same error.
 	}
 	now := time.Now()

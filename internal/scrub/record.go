@@ -86,7 +86,8 @@ func isStray(complete, latest *control.Scrub) bool {
 // withoutStrayComplete drops a stray complete scrub from a record. The latest scrub replaces it, if that has finished.
 func withoutStrayComplete(all control.Scrubs) control.Scrubs {
 	if isStray(all.Complete, all.Latest) {
-		if all.Complete = nil; all.Latest != nil && all.Latest.State == control.ScrubFinished {
+		all.Complete = nil
+		if all.Latest != nil && all.Latest.State == control.ScrubFinished {
 			all.Complete = all.Latest
 		}
 	}

@@ -136,7 +136,8 @@ func (r *reader) readFrom(ctx context.Context, at uint64) {
 		end, err := r.skip(ctx, at)
 		if err != nil || end > at {
 			result <- span{from: at, end: end, err: err}
-			if at = end; err != nil {
+			at = end
+			if err != nil {
 				return
 			}
 			continue
@@ -231,7 +232,8 @@ func (j *job) repairAll(ctx context.Context, volume uint32, blocks []repair.Bloc
 		if rest, isRepaired, err = j.repairBlock(ctx, volume, b, policy, mostTries); err != nil {
 			break
 		}
-		if left = append(left, rest...); isRepaired {
+		left = append(left, rest...)
+		if isRepaired {
 			done = append(done, b)
 		}
 	}

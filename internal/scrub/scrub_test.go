@@ -59,7 +59,8 @@ func TestDroppedComparisonsAndWritesInBetween(t *testing.T) {
 		c.change(func() {
 			c.disks[0][block], c.disks[1][9*mib], c.disks[2][15*mib] = 1, 2, 3
 			c.meddle = func(r compare.Request) (*compare.Result, int) {
-				if comparisons++; comparisons%23 < 3 {
+				comparisons++
+				if comparisons%23 < 3 {
 					return &compare.Result{Outcome: compare.Dropped}, 0
 				}
 				if r.Expected != nil && r.Sector.Bytes() == 9*mib { // An application is quicker than the repair.
@@ -110,7 +111,8 @@ func TestFailOverDuringTheRepair(t *testing.T) {
 func TestAsksWhenVeryManyBlocksDiffer(t *testing.T) {
 	for _, isLate := range []bool{false, true} {
 		inCluster(t, 12*mib, 12*mib, func(t *testing.T, c *cluster) {
-			if c.change(func() { c.rate, c.disks[2][0] = mib, 1 }); isLate {
+			c.change(func() { c.rate, c.disks[2][0] = mib, 1 })
+			if isLate {
 				c.begin(0, withRepair)
 				for !c.await(0, slotLatest, control.ScrubRunning).IsRepairing {
 					time.Sleep(time.Millisecond)
@@ -294,7 +296,8 @@ func TestKeepTakesARange(t *testing.T) {
 			t.Fatalf("the scrub has left %+v, and saved is %+v", all.Complete, all.LastSaved())
 		}
 		c.begin(2, control.ScrubOptions{Undo: s.ID})
-		if c.await(2, slotOneOff, control.ScrubFinished); c.at(4*mib) != [nodes]byte{7, 7, 7} {
+		c.await(2, slotOneOff, control.ScrubFinished)
+		if c.at(4*mib) != [nodes]byte{7, 7, 7} {
 			t.Errorf("after the undo the disks have %v", c.at(4*mib))
 		}
 	})
@@ -306,7 +309,8 @@ func TestFaultsOutlastARebootAndEndWithTheDisk(t *testing.T) {
 			c.managers[1].CountFaults(0, Faults{DamagedChecksums: 1})
 			c.shutDown(1)
 			c.boot(1)
-			if synctest.Wait(); c.managers[1].Faults(0).DamagedChecksums != want {
+			synctest.Wait()
+			if c.managers[1].Faults(0).DamagedChecksums != want {
 				t.Fatalf("after reboot %d the faults are %+v", want, c.managers[1].Faults(0))
 			}
 		}

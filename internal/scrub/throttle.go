@@ -83,7 +83,8 @@ func (c *throttle) observe(answered Latencies, isDisturbed bool, now time.Time, 
 	var all, cost float64
 	for kind := range answered {
 		h := &answered[kind]
-		if all += h.above(-1); isDisturbed {
+		all += h.above(-1)
+		if isDisturbed {
 			cost += c.usual[kind].cost(h)
 		} else {
 			c.usual[kind].add(h)
@@ -97,7 +98,8 @@ func (c *throttle) observe(answered Latencies, isDisturbed bool, now time.Time, 
 	if all == 0 {
 		return
 	}
-	switch c.requestAt = now; {
+	c.requestAt = now
+	switch {
 	case wasIdle:
 		c.extra, c.good = 0, 0
 	case !isDisturbed:

@@ -41,7 +41,8 @@ func (s *nodeState) checkNode(ctx context.Context, r *control.Resource, want *se
 		return errors.New("this node does not run systemd, which a service needs. Use a cluster manager instead")
 	}
 	fitness, err := promoter.CheckNode(ctx, r, want, promoter.IsHere(name))
-	if s.Refusals, s.Plan = fitness.Refusals, fitness.Remarks; err != nil || !promoter.IsCandidate(r, want) {
+	s.Refusals, s.Plan = fitness.Refusals, fitness.Remarks
+	if err != nil || !promoter.IsCandidate(r, want) {
 		return err
 	}
 	for _, m := range want.Mounts {

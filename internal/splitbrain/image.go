@@ -53,7 +53,8 @@ func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bo
 	}
 	checked := newCheckedDisk(volume)
 	built.IsComplete, err = s.fill(ctx, image, checked)
-	if built.CorruptBlocks = checked.corrupt; err == nil && len(built.CorruptBlocks) > 0 && !mayBeMixed {
+	built.CorruptBlocks = checked.corrupt
+	if err == nil && len(built.CorruptBlocks) > 0 && !mayBeMixed {
 		err = refusal.Because("on %s, %v", base, built.CorruptBlocks).
 			Then("'urbdadm scrub %s' repairs such blocks from another disk. Repeat the command then. With --force, the image gets them as they are.", s.Resource)
 	}

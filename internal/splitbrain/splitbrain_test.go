@@ -75,7 +75,8 @@ func TestHolds(t *testing.T) {
 	if !BlocksResync(dir, "r0", 1) || !h.refused(1) {
 		t.Error("the volume is not held, or the repair does not hear of the refusal")
 	}
-	if h.file.Close(); BlocksResync(dir, "r0", 1) {
+	h.file.Close()
+	if BlocksResync(dir, "r0", 1) {
 		t.Error("the volume is held after the end of the repair")
 	}
 }

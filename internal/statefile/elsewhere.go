@@ -50,7 +50,8 @@ func (n FolderNote) Write(varLib string) error {
 
 func moveFolderNote(f File, to string) error {
 	n, err := readFolderNote(f.Path)
-	if n.Resource = to; err == nil {
+	n.Resource = to
+	if err == nil {
 		err = n.Write(f.root)
 	}
 	if err != nil {

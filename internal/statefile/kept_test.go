@@ -139,7 +139,8 @@ func TestEitherNameGetsAllFilesAfterACrash(t *testing.T) {
 			roots, left := newRoots(t), moves
 			furnish(t, roots, "r0", "ours")
 			moveFile = func(from, to string) error {
-				if left--; left < 0 {
+				left--
+				if left < 0 {
 					panic("the power is cut")
 				}
 				return os.Rename(from, to)

@@ -177,7 +177,8 @@ func (f File) pathUnder(name string) string {
 	values := f.values
 	return filepath.Join(f.root, expand(f.Row.Pattern, strings.Clone, func(word string) string {
 		value := values[0]
-		if values = values[1:]; word == "NAME" {
+		values = values[1:]
+		if word == "NAME" {
 			return name
 		}
 		return value

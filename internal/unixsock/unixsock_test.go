@@ -29,7 +29,8 @@ func TestAServerKnowsItsClientAndHandsItDescriptors(t *testing.T) {
 		if _, _, err := c.WriteMsgUnix([]byte{0}, unix.UnixRights(1, 2), nil); err != nil {
 			t.Error(err)
 		}
-		if c.Close(); Peer(c) != nil {
+		c.Close()
+		if Peer(c) != nil {
 			t.Error("a closed connection has a peer")
 		}
 	})

@@ -85,7 +85,8 @@ func (v *volume) replaceIfCorrupt(block []byte, at int64, sum checksum.Sum) erro
 	}
 	// No disk has that content now, so the block has probably been written since it was read.
 	checksums, err := v.readUnchecked(block, at)
-	switch sum = v.checksumAtInstant(at, checksums.Of(0)); {
+	sum = v.checksumAtInstant(at, checksums.Of(0))
+	switch {
 	case err != nil:
 		return fmt.Errorf("could not be read again: %w", err)
 	case fits(block, sum):

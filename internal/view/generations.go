@@ -25,7 +25,8 @@ func GenerationsOf(current uint64, ancestors []uint64) Generations {
 	const roleBit, justCreated, noSlot = 1, 4, ^uint64(1)
 	l := Generations{Current: current &^ roleBit}
 	for _, uuid := range ancestors {
-		if uuid &^= roleBit; !slices.Contains([]uint64{0, justCreated, noSlot, l.Current}, uuid) && !slices.Contains(l.Ancestors, uuid) {
+		uuid &^= roleBit
+		if !slices.Contains([]uint64{0, justCreated, noSlot, l.Current}, uuid) && !slices.Contains(l.Ancestors, uuid) {
 			l.Ancestors = append(l.Ancestors, uuid)
 		}
 	}

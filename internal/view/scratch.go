@@ -162,7 +162,8 @@ func (r *room) newFile() (*os.File, error) {
 
 // take is called before bytes are written to one of the files.
 func (r *room) take(bytes int64) error {
-	if r.granted -= bytes; r.granted >= 0 {
+	r.granted -= bytes
+	if r.granted >= 0 {
 		return nil
 	}
 	r.mu.Lock()

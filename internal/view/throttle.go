@@ -86,7 +86,8 @@ func (c *throttle) read(offset int64, stop <-chan struct{}, do func() (requests 
 func (c *throttle) enter(offset int64) (isAlone bool) {
 	admit := make(chan struct{})
 	c.mu.Lock()
-	switch isAlone = time.Now().Before(c.usedUntil); {
+	isAlone = time.Now().Before(c.usedUntil)
+	switch {
 	case isAlone && c.isTaken:
 		at, _ := slices.BinarySearchFunc(c.waiting, offset, func(w waitingRead, offset int64) int { return cmp.Compare(w.offset, offset) })
 		c.waiting = slices.Insert(c.waiting, at, waitingRead{offset, admit})
@@ -102,11 +103,13 @@ func (c *throttle) enter(offset int64) (isAlone bool) {
 func (c *throttle) leave(took time.Duration, requests int, wasAlone bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.reading += took; !wasAlone {
+	c.reading += took
+	if !wasAlone {
 		return
 	}
 	c.usualRead += (took/time.Duration(requests) - c.usualRead) / 8
-	if c.isTaken = len(c.waiting) > 0; c.isTaken {
+	c.isTaken = len(c.waiting) > 0
+	if c.isTaken {
 		close(c.waiting[0].admit)
 		c.waiting = c.waiting[1:]
 	}

@@ -33,7 +33,8 @@ func TestScratchSpansItsFiles(t *testing.T) {
 		t.Error("the kept blocks are not where they belong")
 	}
 	before := room.used()
-	if s.release(border); room.used() > before-int64(grain) {
+	s.release(border)
+	if room.used() > before-int64(grain) {
 		t.Errorf("the files take %d bytes after a release, and took %d", room.used(), before)
 	}
 }
@@ -97,7 +98,8 @@ func TestReadersShareASlowDisk(t *testing.T) {
 	for _, think := range []time.Duration{0, 5, 20, 100} {
 		alone := int64(time.Minute / ((20 + think) * time.Millisecond))
 		reads, writes := besideWrites(t, false, think*time.Millisecond)
-		if t.Logf("pauses of %d ms: %d of %d writes, %d reads", think, writes, alone, reads); writes < alone*8/10 || reads < 250 {
+		t.Logf("pauses of %d ms: %d of %d writes, %d reads", think, writes, alone, reads)
+		if writes < alone*8/10 || reads < 250 {
 			t.Error("the writer or a first backup gets too little")
 		}
 	}

@@ -150,7 +150,8 @@ func (v *volume) Extent(offset, limit int64) (length int64, isHole bool, err err
 		return end - offset, false, v.view.Err()
 	}
 	first := offset - offset%blockSize
-	if end = min(end, data); v.hasChecksums {
+	end = min(end, data)
+	if v.hasChecksums {
 		end = min(end, first+protocol.MaxChecked)
 	}
 	checksums, err := v.sync(first, min(blockEnd(end), v.size)-first)

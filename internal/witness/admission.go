@@ -93,7 +93,8 @@ func (l *admissionQueue) join(c *caller, key groupKey) {
 }
 
 func (l *admissionQueue) quit(c *caller) {
-	if c.group.size--; c.group.size == 0 {
+	c.group.size--
+	if c.group.size == 0 {
 		delete(l.groups, c.group.key)
 	}
 	c.group = nil

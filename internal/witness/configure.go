@@ -138,7 +138,8 @@ func (v *voter) addVolume(number uint16) {
 func (v *voter) removeVolume(number uint16, d *volume) {
 	d.isLeaving = true
 	v.command(replication.Command{Kind: replication.CmdDelVolume, Vol: int(number)}, func(reply replication.Reply) {
-		if d.isLeaving = false; !reply.Code.OK() {
+		d.isLeaving = false
+		if !reply.Code.OK() {
 			return
 		}
 		delete(v.volumes, number)

@@ -100,7 +100,8 @@ func (v *voter) step(ev replication.Event) {
 // command gives the core a command, and carries out its effects. then is nil, or is given the reply, perhaps much later.
 func (v *voter) command(cmd replication.Command, then func(replication.Reply)) {
 	v.lastID++
-	if cmd.ID = v.lastID; then != nil {
+	cmd.ID = v.lastID
+	if then != nil {
 		v.replies[cmd.ID] = then
 	}
 	v.step(replication.Event{Kind: replication.EvCommand, Cmd: &cmd})
@@ -284,7 +285,8 @@ func (v *voter) receive(c *session, frame link.Channel, body []byte) (packets in
 		return 1, errors.New("it has sent packets before it was welcome")
 	}
 	err = c.parse(frame, body, func(s wire.Stream, packet *wire.Packet) error {
-		if packets++; !v.core.CanReceive(p.index) {
+		packets++
+		if !v.core.CanReceive(p.index) {
 			return errors.New("it has sent more requests than a node without a disk can get")
 		}
 		v.step(replication.Event{Kind: replication.EvPacket, Conn: p.index, Stream: s, Packet: packet})

@@ -227,7 +227,8 @@ func (l *Log) put(e unit.Extent) {
 		panic(fmt.Sprintf("actlog: extent %d ended without a begin", e))
 	}
 	s := &l.slots[i]
-	if s.refs--; s.refs > 0 {
+	s.refs--
+	if s.refs > 0 {
 		return
 	}
 	l.used--

@@ -76,7 +76,8 @@ func (p *player) survey() error {
 	for t := range p.ring.Blocks() {
 		switch block := p.block(t); kindOf(block) {
 		case torn:
-			if p.found.Torn++; firstTorn <= 0 { // Position 0 may be torn legitimately, so prefer a later position.
+			p.found.Torn++
+			if firstTorn <= 0 { // Position 0 may be torn legitimately, so prefer a later position.
 				firstTorn = t
 			}
 		case initialised:
@@ -97,7 +98,8 @@ func (p *player) survey() error {
 }
 
 func (p *player) order(t int, n uint32) {
-	if p.found.Valid++; p.found.Valid == 1 {
+	p.found.Valid++
+	if p.found.Valid == 1 {
 		p.oldest, p.newest, p.found.Newest = t, t, n
 		return
 	}

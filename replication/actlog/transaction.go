@@ -34,7 +34,8 @@ func (l *Log) Prepare(dst []byte) (block int) {
 		l.evicted[n] = l.slots[i].disk
 	}
 	l.encode(dst[:BlockSize])
-	if l.window += ContextEntries; l.window >= len(l.slots) {
+	l.window += ContextEntries
+	if l.window >= len(l.slots) {
 		l.window = 0
 	}
 	return l.ring.BlockOf(l.number)

@@ -36,7 +36,8 @@ func (s *bitset) add(i int) {
 
 func (s *bitset) remove(i int) {
 	w := uint(i) / wordBits
-	if s.words[w] &^= 1 << (uint(i) % wordBits); s.words[w] == 0 {
+	s.words[w] &^= 1 << (uint(i) % wordBits)
+	if s.words[w] == 0 {
 		s.summary[w/wordBits] &^= 1 << (w % wordBits)
 	}
 }

@@ -228,7 +228,8 @@ func (b *Bitmap) word(slot, w int) uint64 {
 		return b.leaves.at(c.leaf()).words()[at>>wordShift]
 	}
 	lo, hi := c.run()
-	if lo, hi = max(lo, at), min(hi, at+wordBits); lo >= hi {
+	lo, hi = max(lo, at), min(hi, at+wordBits)
+	if lo >= hi {
 		return 0
 	}
 	_, mask, _ := span(lo, hi)

@@ -65,7 +65,8 @@ func compareFolded(t *rapid.T, b *Bitmap, per unit.Bit, disk [][PageSize]byte) {
 	}
 	want := make([]byte, PageSize)
 	for p := range plain.Pages() {
-		if plain.EncodePage(p, want); !bytes.Equal(want, disk[p][:]) {
+		plain.EncodePage(p, want)
+		if !bytes.Equal(want, disk[p][:]) {
 			t.Fatalf("page %d differs", p)
 		}
 	}

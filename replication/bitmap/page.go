@@ -82,7 +82,8 @@ func (b *Bitmap) EncodePage(page int, dst []byte) {
 			v = uint32(b.word(slot, half/2) >> (half % 2 * halfBits))
 		}
 		binary.LittleEndian.PutUint32(dst[i:], v)
-		if slot++; slot == b.slots {
+		slot++
+		if slot == b.slots {
 			slot, half = 0, half+1
 		}
 	}
@@ -147,7 +148,8 @@ func (b *Bitmap) mergePage(page int, src []byte) {
 		if v := binary.LittleEndian.Uint32(src[i:]); v != 0 {
 			b.unfold(slot, half, v)
 		}
-		if slot++; slot == b.slots {
+		slot++
+		if slot == b.slots {
 			slot, half = 0, half+1
 		}
 	}

@@ -119,7 +119,8 @@ func (x *trial) reload() {
 	if !bytes.Equal(x.disk, x.m.disk(x.b.Pages())) {
 		x.Fatalf("seed %d: the disk differs after all dirty pages were written", x.seed)
 	}
-	if x.b.Release(); x.memory.out != 0 {
+	x.b.Release()
+	if x.memory.out != 0 {
 		x.Fatalf("seed %d: Release kept %d segments", x.seed, x.memory.out)
 	}
 	x.b = NewSparse(x.b.Bits(), x.b.Slots(), x.o)
@@ -134,7 +135,8 @@ func (x *trial) allowExtraBits(first, end unit.Bit) {
 	for s := range x.m {
 		for i := first / chunk * chunk; i < min(x.b.Bits(), (end+chunk-1)/chunk*chunk); i++ {
 			if x.b.Test(s, i) && !x.m[s][i] {
-				if x.m[s][i] = true; !x.b.Coarse(s) {
+				x.m[s][i] = true
+				if !x.b.Coarse(s) {
 					x.Fatalf("seed %d: slot %d has the extra bit %d and is not called coarse", x.seed, s, i)
 				}
 			}
@@ -243,7 +245,8 @@ func TestGrowingIntoZeroesWritesOnlyWhatIsUnknown(t *testing.T) {
 	b.NoteZeroes(3)
 	b.Resize(3<<15, nil, true)
 	b.Resize(1, nil, false)
-	if b.Resize(3<<15, nil, false); !b.Dirty(2) {
+	b.Resize(3<<15, nil, false)
+	if !b.Dirty(2) {
 		t.Error("a page that had bits before the bitmap shrank is taken for zeroes")
 	}
 }

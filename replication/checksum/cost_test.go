@@ -80,7 +80,8 @@ func TestRandomWritesShareTheirOpenings(t *testing.T) {
 			d.g.Start(&Request{ID: uint64(started), Kind: Write, Off: off, Bytes: BlockBytes, Mem: data})
 		}
 	}
-	if t.Logf("%d writes of the label", d.writes-writes); d.writes-writes > writes/10 {
+	t.Logf("%d writes of the label", d.writes-writes)
+	if d.writes-writes > writes/10 {
 		t.Errorf("%d writes take %d writes of the label", writes, d.writes-writes)
 	}
 }

@@ -28,10 +28,12 @@ func (g *Guard) takeMemory() bool {
 // evictUntil frees slots, or begins to write them, until n blocks are free or soon will be.
 func (g *Guard) evictUntil(n int) {
 	for inVain := 0; inVain < len(g.slots) && len(g.free)+g.leaving < n && g.leaving < mostLeaving; {
-		if g.hand++; g.hand >= len(g.slots) {
+		g.hand++
+		if g.hand >= len(g.slots) {
 			g.hand = 0
 		}
-		if inVain++; g.wearDown(g.slots[g.hand]) {
+		inVain++
+		if g.wearDown(g.slots[g.hand]) {
 			inVain = 0
 		}
 	}
@@ -59,7 +61,8 @@ func (g *Guard) evictPage(p *slot) {
 	if p.isDirty {
 		g.writePage(p)
 	}
-	if p.isLeaving = p.isWriting; p.isLeaving {
+	p.isLeaving = p.isWriting
+	if p.isLeaving {
 		g.leaving++
 	} else {
 		g.evict(p)

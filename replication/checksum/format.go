@@ -192,14 +192,16 @@ func (x *index) decode(block []byte, pages uint64) {
 	hasCounts := block[offVersion] != 0
 	for page := 0; page < regionPages && pages&(1<<page) != 0; page++ {
 		x.plain[page] = le.Uint16(block[offPlain+2*page:])
-		if x.known[page] = x.plain[page]; hasCounts {
+		x.known[page] = x.plain[page]
+		if hasCounts {
 			x.known[page], x.lacking[page] = le.Uint16(block[offKnown+2*page:]), le.Uint16(block[offLacking+2*page:])
 		}
 		if hasCounts || x.plain[page] > 0 {
 			x.hashes[page] = le.Uint64(block[offHashes+8*page:])
 		}
 	}
-	if x.hinted = le.Uint64(block[offHinted:]) & pages; !hasCounts && block[offFlags] == flagIsLacking {
+	x.hinted = le.Uint64(block[offHinted:]) & pages
+	if !hasCounts && block[offFlags] == flagIsLacking {
 		x.hinted = pages
 	}
 }

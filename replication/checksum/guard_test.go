@@ -91,7 +91,8 @@ func (d *plainDisk) round() {
 
 func (d *plainDisk) Prospect(doubt compare.Unverified) compare.Prospect {
 	p := d.prospect
-	if p.Counts, p.Final = p.Counts&doubt.Blocks, p.Final&doubt.Blocks; doubt.Asked != 0 {
+	p.Counts, p.Final = p.Counts&doubt.Blocks, p.Final&doubt.Blocks
+	if doubt.Asked != 0 {
 		p.Counts = 0
 	}
 	return p
@@ -182,7 +183,8 @@ func TestOnlyTheFirstWriteOpensARegion(t *testing.T) {
 		t.Fatalf("the region is closed after %d ns", d.now)
 	}
 	d.now = d.g.NextTimer()
-	if d.g.Tick(); d.g.NextTimer() != 0 {
+	d.g.Tick()
+	if d.g.NextTimer() != 0 {
 		t.Fatal("an idle disk keeps a timer")
 	}
 }

@@ -234,7 +234,8 @@ func (o *op) hearOpinion(asked blocks, opinion []byte) {
 	for block := asked.first; block < asked.end; block++ {
 		_, _ = ours.Write(o.brought(block)) // It cannot fail.
 	}
-	if q.question.WantsData = ours.Sum64() != q.hash; !q.question.WantsData {
+	q.question.WantsData = ours.Sum64() != q.hash
+	if !q.question.WantsData {
 		q.agreed = q.question.Counts &^ q.theirs.Corrupt
 		q.Blocks &^= q.agreed
 	}
@@ -253,7 +254,8 @@ func (o *op) compare(asked blocks, data []byte) {
 			q.taken |= bit
 			o.bring(block, theirs)
 		case isBetter:
-			if q.outvoted |= bit; q.sums == nil {
+			q.outvoted |= bit
+			if q.sums == nil {
 				q.sums = new([compare.QuestionBlocks]Sum)
 			}
 			q.sums[block-q.First] = Of(theirs).unlessMark()

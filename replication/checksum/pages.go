@@ -225,7 +225,8 @@ func (g *Guard) pageWritten(p *slot, errno int32) {
 	}
 	if p.isLeaving {
 		p.isLeaving = false
-		if g.leaving--; p.pins == 0 && !p.isDirty {
+		g.leaving--
+		if p.pins == 0 && !p.isDirty {
 			g.evict(p)
 		}
 	}

@@ -49,7 +49,8 @@ func TestAWriteOfAPartHidesNoCorruption(t *testing.T) {
 		"beside a target":    {compare.Prospect{Counts: 1, IsTarget: true}, false, Result{Errno: ErrnoMismatch}},
 	} {
 		d := twoBlocks(t, c.beside)
-		if d.blocks[3*sectorBytes][9]++; c.isFound {
+		d.blocks[3*sectorBytes][9]++
+		if c.isFound {
 			d.do(t, Read, 0, blockOf(0))
 		}
 		if r := d.do(t, Write, sectorBytes, sectorOf(2)); r.Errno != 0 || d.blocks[sectorBytes][0] != 2 {

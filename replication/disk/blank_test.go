@@ -52,7 +52,8 @@ func TestBlankerUnmapsALargeFile(t *testing.T) {
 			t.Fatalf("%d bytes are left of %d: %v", left, before, err)
 		}
 	}
-	if expectZeroAndThin(t, f, places...); !b.IsFast() {
+	expectZeroAndThin(t, f, places...)
+	if !b.IsFast() {
 		t.Error("a file does not count as prompt")
 	}
 }

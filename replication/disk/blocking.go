@@ -22,7 +22,8 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	done := 0
 	err := f.chunks(p, off, func(b, p []byte, at, skip int64) error {
 		n, err := f.pread(b, at)
-		if n -= int(skip); n > 0 {
+		n -= int(skip)
+		if n > 0 {
 			done += copy(p, b[skip:int(skip)+n])
 		}
 		if err == nil && n < len(p) {

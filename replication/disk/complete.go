@@ -81,7 +81,8 @@ func (d *Device) handleFailure(l *lane, errno unix.Errno) bool {
 	switch errno {
 	case unix.EAGAIN, unix.EINTR, unix.ECANCELED:
 		// We never cancel a part. The kernel does so if it has failed to start a worker thread several times in a row.
-		if l.tries++; l.tries < maxTries {
+		l.tries++
+		if l.tries < maxTries {
 			d.stats.Retries++
 			d.send(l)
 			return true
@@ -94,7 +95,8 @@ func (d *Device) handleFailure(l *lane, errno unix.Errno) bool {
 			break
 		}
 		// Under scattered writes to large sparse files, ext4 now and then finds no space although it has plenty.
-		if l.tries++; !o.file.block && l.tries < triesWithoutSpace {
+		l.tries++
+		if !o.file.block && l.tries < triesWithoutSpace {
 			d.stats.Retries++
 			d.send(l)
 			return true

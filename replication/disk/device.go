@@ -139,7 +139,8 @@ func (d *Device) WriteZeroes(id uint64, off, n uint64, mayUnmap, fua bool) {
 	if mayUnmap {
 		o.code = opPunch
 	}
-	if d.chooseZeroMethod(o); o.errno != 0 || !o.zeroesInParts() {
+	d.chooseZeroMethod(o)
+	if o.errno != 0 || !o.zeroesInParts() {
 		d.submit(o)
 		return
 	}

@@ -95,7 +95,8 @@ func (d *Device) Discard(id uint64, off, n uint64, fua bool) {
 // deallocate begins the first step of a discard, or the second step if the device cannot deallocate.
 func (d *Device) deallocate(o *op) {
 	f := o.file
-	if o.deallocated = o.all; f.block {
+	o.deallocated = o.all
+	if f.block {
 		o.deallocated = f.limits.granules(o.all)
 	}
 	hasGranules := o.deallocated.from != o.deallocated.end
@@ -142,7 +143,8 @@ func (d *Device) nextStage(o *op) bool {
 		o.dirty = d.dirtyBlocks(o)
 		d.endReadBack(o)
 		if o.dirty != 0 && o.deallocated.has(o.part.from) {
-			if d.distrust(o); o.file.isMirror {
+			d.distrust(o)
+			if o.file.isMirror {
 				return d.wipe(o, o.part.from)
 			}
 		}

@@ -108,7 +108,8 @@ func TestDiscard_DisksStayEqual(t *testing.T) {
 						b.dev.Write(uint64(half), uint64(off), fill(b.mem.Bytes()[half*most:][:n], content), false)
 					}
 				}
-				if clear(model[off : off+n]); what == 3 {
+				clear(model[off : off+n])
+				if what == 3 {
 					fill(model[off:off+n], content)
 				}
 			}
@@ -192,7 +193,8 @@ func TestDiscard_SeveralAreRefusedAtOnce(t *testing.T) {
 	if !d.fallBack(first) || !d.fallBack(second) || !f.noTrimCmd.Load() {
 		t.Error("a refused discard is not tried by the ioctl")
 	}
-	if second.byIoctl = true; d.fallBack(second) {
+	second.byIoctl = true
+	if d.fallBack(second) {
 		t.Error("a discard that the ioctl has refused is tried again")
 	}
 }

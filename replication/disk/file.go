@@ -268,7 +268,8 @@ func (f *File) Close() error {
 	if f.refs <= 0 {
 		panic("disk: " + f.path + " closed more often than opened")
 	}
-	if f.refs--; f.refs > 0 {
+	f.refs--
+	if f.refs > 0 {
 		return nil
 	}
 	delete(table.files, f.key)

@@ -20,7 +20,8 @@ func (d *Device) GiveUp(refers func(id uint64, mem []byte)) {
 		for q.head != nil {
 			o := q.head
 			q.pop()
-			if o.abandon(); o.lanes == 0 {
+			o.abandon()
+			if o.lanes == 0 {
 				d.ended(o)
 			}
 		}

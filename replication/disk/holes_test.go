@@ -72,7 +72,8 @@ func TestFindHole_BufferedWrite(t *testing.T) {
 		}
 		b := newBench(t, f, f, Options{})
 		b.dev.FindHole(1, 1<<20, 1<<20)
-		if b.run(); b.done[1] != NoHole {
+		b.run()
+		if b.done[1] != NoHole {
 			t.Errorf("FindHole ended with errno %d", b.done[1])
 		}
 	})

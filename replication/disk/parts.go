@@ -67,7 +67,8 @@ func (d *Device) flushesPageCache(o *op) bool {
 
 // nextFlusher gives the turn to the oldest operation that waits to flush the page cache.
 func (d *Device) nextFlusher() {
-	if d.flusher = d.flushers.head; d.flusher != nil {
+	d.flusher = d.flushers.head
+	if d.flusher != nil {
 		d.flushers.pop()
 		d.waiting.push(d.flusher)
 	}

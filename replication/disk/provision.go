@@ -66,7 +66,8 @@ func provisioningOf(fd int) provisioning {
 		// A discard does not take its reservation from a ZFS volume that has one.
 		p = provisioning{zeroesStay: true, sparse: true}
 	}
-	if p.readProves = p.zeroesStay; !p.zeroesStay {
+	p.readProves = p.zeroesStay
+	if !p.zeroesStay {
 		layers := stackOf(dir, askMapper)
 		p.readProves = !layers.hidesCopies && !layers.showsOldData
 	}

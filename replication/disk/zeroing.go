@@ -49,7 +49,8 @@ func (d *Device) endZeroersTurn(o *op) {
 	if d.zeroer != o {
 		return
 	}
-	if d.zeroer = d.zeroers.head; d.zeroer != nil {
+	d.zeroer = d.zeroers.head
+	if d.zeroer != nil {
 		d.zeroers.pop()
 		d.queue(d.zeroer)
 	}

@@ -14,7 +14,8 @@ func TestPace(t *testing.T) {
 		{late, 4, false}, {soon, 4, false}, {soon, 4, false}, {soon, 4, true}, {soon, 0, true}, {late, 0, false},
 		{late, busyCompletions, true}, {soon, 1, true}, {late, 1, false},
 	} {
-		if p.turned(turn.gap, turn.completions); p.busy() != turn.busy {
+		p.turned(turn.gap, turn.completions)
+		if p.busy() != turn.busy {
 			t.Errorf("turn %d: busy is %v", i, p.busy())
 		}
 	}

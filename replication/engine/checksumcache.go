@@ -94,7 +94,8 @@ func (m *checksumMemory) countOneMore() bool {
 	if c.used.Add(1) <= c.limit {
 		return true
 	}
-	if c.used.Add(-1); !hasShare {
+	c.used.Add(-1)
+	if !hasShare {
 		c.contendedAt.Store(*m.now)
 	}
 	return false

@@ -94,7 +94,8 @@ func TestRequests(t *testing.T) {
 	check(t, q.Do(&enginetest.Call{Op: replication.OpDiscard, Sector: 16, Bytes: 4096}))
 	check(t, q.Do(&enginetest.Call{Op: replication.OpWriteZeroes, Sector: 24, Bytes: 2048, MayUnmap: true}))
 	check(t, q.Read(16, got))
-	if clear(p[:6144]); !bytes.Equal(got, p) {
+	clear(p[:6144])
+	if !bytes.Equal(got, p) {
 		t.Error("discard and write-zeroes did something else")
 	}
 	if err := q.Write(1<<11, p, false); !errors.Is(err, unix.EIO) {
@@ -437,7 +438,8 @@ func TestInspect(t *testing.T) {
 		return 0
 	}
 	e := start(t, engine.Config{Core: p, Digest: func(alg string) (engine.DigestFunc, error) {
-		if next++; alg != "test" || next > 1 {
+		next++
+		if alg != "test" || next > 1 {
 			t.Errorf("digest %q made, %d times", alg, next)
 		}
 		return func(dst, data []byte) []byte { return append(dst, byte(len(data)>>9), data[len(data)-4096]) }, nil

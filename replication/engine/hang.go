@@ -252,7 +252,8 @@ func (v *volume) giveUp() {
 		if e.views.isReading(id) || e.overwrites.reads[id] != nil {
 			return // Both keep their memory until their reads have ended.
 		}
-		if e.ios.all[id].hung = e.pool.hang(mem); e.ios.all[id].hung == 0 && renews {
+		e.ios.all[id].hung = e.pool.hang(mem)
+		if e.ios.all[id].hung == 0 && renews {
 			if err := q.Renew(mem); err != nil {
 				panic(err)
 			}

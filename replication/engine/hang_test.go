@@ -63,7 +63,8 @@ func TestLateRead(t *testing.T) {
 		for requests := uint64(0); requests < 2; {
 			s, err := e.Stats(background(t))
 			check(t, err)
-			if requests = s.Requests; kind == replication.BufAlloc && s.FreePages != 2047 {
+			requests = s.Requests
+			if kind == replication.BufAlloc && s.FreePages != 2047 {
 				t.Fatalf("%d payload pages are free: somebody may have the one that is read to", s.FreePages)
 			}
 		}
@@ -73,7 +74,8 @@ func TestLateRead(t *testing.T) {
 		stall.GoOn()
 		detachHanging(t, e)
 		command(t, e, &replication.Command{Kind: replication.CmdResumeIO})
-		if check(t, <-done); bytes.Contains(got, []byte("late")) {
+		check(t, <-done)
+		if bytes.Contains(got, []byte("late")) {
 			t.Error("what came late is in the buffer of another request")
 		}
 		if s, err := e.Stats(background(t)); err != nil || s.FreePages != 2048 {

@@ -232,16 +232,19 @@ func TestRequestJournalDamaged(t *testing.T) {
 	for at := range whole {
 		text := slices.Clone(whole)
 		text[at] ^= 1 << (at % 8)
-		if open(text); !isRight() {
+		open(text)
+		if !isRight() {
 			t.Fatalf("byte %d: the notes are %v and %v", at, n.Shown(), n.SuspectCaches())
 		}
 	}
-	if open(whole[:len(whole)-copies]); !isRight() {
+	open(whole[:len(whole)-copies])
+	if !isRight() {
 		t.Errorf("the notes of 0.4 are %v and %v", n.Shown(), n.SuspectCaches())
 	}
 	whole[len(whole)-1]++
 	whole[len(whole)-1-copies/2]++
-	if open(whole); !n.WasDamaged() || n.WasPrimary() {
+	open(whole)
+	if !n.WasDamaged() || n.WasPrimary() {
 		t.Errorf("damaged notes are believed: %v", n.Shown())
 	}
 	if err := n.Close(); err != nil {

@@ -20,7 +20,8 @@ type lockstep struct {
 const lockstepAfter = 64
 
 func (l *lockstep) begin() {
-	if l.inFlight++; l.inFlight > 1 {
+	l.inFlight++
+	if l.inFlight > 1 {
 		l.alone = 0
 	} else if l.alone < lockstepAfter {
 		l.alone++

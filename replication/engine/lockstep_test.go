@@ -16,7 +16,8 @@ func TestLockstep(t *testing.T) {
 	var l lockstep
 	expect := func(when string, fx *replication.Effects, want uint32) {
 		t.Helper()
-		if l.starts(fx); l.awaits != want {
+		l.starts(fx)
+		if l.awaits != want {
 			t.Fatalf("%s: %d acks are awaited, want %d", when, l.awaits, want)
 		}
 	}

@@ -111,7 +111,8 @@ func (p *pool) get(n uint32) (id uint32, mem []byte, ok bool) {
 	}
 	from := order
 	for p.heads[from] == 0 {
-		if from++; from > maxOrder {
+		from++
+		if from > maxOrder {
 			return 0, nil, false
 		}
 	}
@@ -189,7 +190,8 @@ func (p *pool) hang(mem []byte) uint32 {
 func (p *pool) unhang(id uint32) {
 	pg := &p.pages[id-1]
 	free := pg.state == hungFree
-	if pg.state = usedHead; free {
+	pg.state = usedHead
+	if free {
 		p.put(id)
 	}
 }

@@ -162,7 +162,8 @@ func (v *volume) askChecksums(r checksum.Request, then func(checksum.Result)) er
 		return fmt.Errorf("the checksums of volume %d end at byte %d", v.vol, size)
 	}
 	if m := s.memory; r.Kind == checksum.ReadAhead {
-		if r.Mem, m.ahead = m.ahead, nil; r.Mem == nil {
+		r.Mem, m.ahead = m.ahead, nil
+		if r.Mem == nil {
 			return fmt.Errorf("the checksums of volume %d are being read already", v.vol)
 		}
 		tell := then
@@ -210,7 +211,8 @@ func (s *storedChecksums) partDone(id uint64, errno int32) {
 	v := s.v
 	x := &v.e.ios.all[id]
 	part := x.part
-	if x.part = nil; !part.IsOwn {
+	x.part = nil
+	if !part.IsOwn {
 		s.guard.Done(part, errno)
 		return
 	}

@@ -109,7 +109,8 @@ func TestChecksums_AWriteThatWaitsForThemFailsWithAHungDisk(t *testing.T) {
 	}
 	v.stall.GoOn()
 	detachHanging(t, v.e)
-	if v.onThread(func() {}); v.lower.Data[0] != 0 {
+	v.onThread(func() {})
+	if v.lower.Data[0] != 0 {
 		t.Error("the write has reached the disk after its failure")
 	}
 }

@@ -107,7 +107,8 @@ func (e *Engine) freeze(view *View, plan []ViewPlan, next []*grains.Set) error {
 	}
 	for i, x := range view.Volumes {
 		x.v = e.attached(plan[i].Vol)
-		if x.HasChecksums = x.v.checksums != nil; next[i] != nil {
+		x.HasChecksums = x.v.checksums != nil
+		if next[i] != nil {
 			if ended := x.v.changes; ended != nil && ended.Size() == plan[i].Size {
 				x.Changes = ended
 			}

@@ -24,7 +24,8 @@ func (view *View) Checksums(index int, offset int64, length uint32) (checksums [
 	}
 	for done := uint32(0); done < length; done += checksum.MostBytes {
 		r := checksum.Request{Kind: checksum.Lookup, Off: uint64(offset) + uint64(done), Bytes: min(length-done, checksum.MostBytes)}
-		if r.Mem = make([]byte, bytesOfChecksums(int64(r.Bytes))); view.askChecksums(x, r).Errno != 0 {
+		r.Mem = make([]byte, bytesOfChecksums(int64(r.Bytes)))
+		if view.askChecksums(x, r).Errno != 0 {
 			break
 		}
 		checksums = append(checksums, r.Mem...)

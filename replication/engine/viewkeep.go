@@ -189,7 +189,8 @@ func (s *views) ended(id uint64, x *io, errno int32) {
 	for _, view := range s.all {
 		view.busy.Add(s.e.now - x.begun)
 		if i := slices.Index(view.earlier, id); i >= 0 {
-			if view.earlier = slices.Delete(view.earlier, i, i+1); len(view.earlier) == 0 {
+			view.earlier = slices.Delete(view.earlier, i, i+1)
+			if len(view.earlier) == 0 {
 				close(view.settled)
 			}
 		}
@@ -232,8 +233,11 @@ func (s *views) check() {
 	for _, view := range s.all {
 		if len(view.starved) == 0 || len(view.earlier) > 0 {
 			view.strikes = max(view.strikes-1, 0)
-		} else if view.strikes++; view.strikes == maxStrikes {
-			view.fail(errors.New("its scratch file does not keep up with the writes to the volume. Put that file on a faster disk"))
+		} else {
+			view.strikes++
+			if view.strikes == maxStrikes {
+				view.fail(errors.New("its scratch file does not keep up with the writes to the volume. Put that file on a faster disk"))
+			}
 		}
 	}
 	for _, w := range s.held {

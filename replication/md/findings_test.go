@@ -23,14 +23,16 @@ func TestFindingsLieInReservedFields(t *testing.T) {
 		if err != nil || got.Findings != sb.Findings {
 			t.Fatalf("%v: decoded %x, %v", version, got.Findings, err)
 		}
-		if got.Findings, got.LastUsedByUrbd = (Findings{}), false; got != plain {
+		got.Findings, got.LastUsedByUrbd = (Findings{}), false
+		if got != plain {
 			t.Errorf("%v: the findings have changed another field: %+v", version, got)
 		}
 		if slices.Max(with[padding:]) != 0 {
 			t.Errorf("%v: the padding is not zero, so blkid would not recognise the disk", version)
 		}
 		copy(with[512:], without[512:])
-		if got, _ = Decode(with); version == V09 && got.Findings != (Findings{}) {
+		got, _ = Decode(with)
+		if version == V09 && got.Findings != (Findings{}) {
 			t.Errorf("a torn superblock has the findings %x", got.Findings)
 		}
 	}

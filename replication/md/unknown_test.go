@@ -44,7 +44,8 @@ func TestUnknownFlagsAreRefused(t *testing.T) {
 		if bad, ok := errors.AsType[*Error](err); !ok || bad.Problem != UnknownFeature || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v, byte %#x: %v, want %q", c.version, c.offset, err, c.want)
 		}
-		if ClearUnknown(block); !bytes.Equal(block, good) {
+		ClearUnknown(block)
+		if !bytes.Equal(block, good) {
 			t.Errorf("%v, byte %#x: ClearUnknown did not restore the block", c.version, c.offset)
 		}
 	}
@@ -58,7 +59,8 @@ func TestOnlyKnownFlagsAreWritten(t *testing.T) {
 	if err != nil || sb.Flags != 0x7ff || sb.Peers[3].Flags != 0x1001f {
 		t.Fatalf("flags %#x, of the peer %#x: %v", sb.Flags, sb.Peers[3].Flags, err)
 	}
-	if sb.DropUnmaintained(); sb.Flags != 0x1d3 || sb.Members != 0 {
+	sb.DropUnmaintained()
+	if sb.Flags != 0x1d3 || sb.Members != 0 {
 		t.Errorf("the daemon would keep the flags %#x and the members %#x", sb.Flags, sb.Members)
 	}
 }

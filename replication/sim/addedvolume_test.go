@@ -25,7 +25,8 @@ func (s *stage) dropsSecondVolume() {
 // recreate wipes the disk and makes meta data of the generation gen, or without a generation if gen is 0.
 func (v *Volume) recreate(gen uint64) {
 	v.disk.wipe()
-	if v.CreateMD(md.V09); gen != 0 {
+	v.CreateMD(md.V09)
+	if gen != 0 {
 		v.editMD(func(super *md.Superblock) {
 			super.CurrentUUID, super.Flags = gen, super.Flags|md.Consistent|md.WasUpToDate
 		})

@@ -102,7 +102,8 @@ func (s *clusterRun) checkBurst() {
 	if s.now > a.burstBegan+burstTime {
 		a.burst, a.burstBegan = 0, s.now
 	}
-	if a.burst++; a.burst > longestBurst {
+	a.burst++
+	if a.burst > longestBurst {
 		s.failf("%d records have come to count within %d s\n%s", a.burst, burstTime/Second, s.Dump())
 	}
 }

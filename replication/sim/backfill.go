@@ -55,7 +55,8 @@ func (s *storedSums) ServedUnverified(off uint64, bytes uint32) {
 
 // NeedsBackfill implements checksum.Host.
 func (s *storedSums) NeedsBackfill() {
-	if s.isWoken = true; !s.isBackfilling {
+	s.isWoken = true
+	if !s.isBackfilling {
 		s.pause = s.v.n.w.sumDice.Between(1e6, 1e6<<s.v.n.w.sumDice.Intn(14))
 		s.backfillLater()
 	}

@@ -104,7 +104,8 @@ func TestDemotionAfterThePeerLostItsCache(t *testing.T) {
 				s.Do(s.A, replication.CmdSuspendIO, false)
 				s.B.Kill(true)
 				s.Wait(60*Second, "the peer is missed", func() bool { return a.Repl() == state.Off })
-				if s.Run(Second); a.OutOfSync() == 0 {
+				s.Run(Second)
+				if a.OutOfSync() == 0 {
 					s.failf("the Primary has marked no block, so the story shows nothing")
 				}
 				s.Do(s.A, replication.CmdSecondary, false)
@@ -161,7 +162,8 @@ func TestPromotedWithoutADiskAndCutOffAtOnce(t *testing.T) {
 				s.Run(Second / 10)
 				s.Link.Cut()
 				s.Wait(60*Second, "the peer is missed", func() bool { return a.Repl() == state.Off })
-				if s.Run(Second); !attachesAlone {
+				s.Run(Second)
+				if !attachesAlone {
 					s.Link.Heal()
 					s.Wait(60*Second, "the peer is back", func() bool { return a.Repl() == state.Established })
 				}
@@ -234,13 +236,15 @@ func (s *Story) missEndOfResyncAndLoseDisk(newEngine bool) {
 	s.Run(30 * Second)
 	if newEngine {
 		promotion := s.A.Command(replication.Command{Kind: replication.CmdPrimary})
-		if s.Wait(60*Second, "the promotion ends", func() bool { return promotion.Done }); promotion.OK() {
+		s.Wait(60*Second, "the promotion ends", func() bool { return promotion.Done })
+		if promotion.OK() {
 			s.failf("the new engine is Primary with a disk that lacks an answered write")
 		}
 		return
 	}
 	read := a.Submit(replication.OpRead, 0, 8, false, nil)
-	if s.Wait(Second, "the read ends", func() bool { return read.Done }); read.Errno == 0 {
+	s.Wait(Second, "the read ends", func() bool { return read.Done })
+	if read.Errno == 0 {
 		s.failf("the Primary reads from a disk that lacks an answered write")
 	}
 }

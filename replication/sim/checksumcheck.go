@@ -96,7 +96,8 @@ func (r *guardedIO) changesSums() bool {
 func (v *Volume) checkAttach(hasNewEpoch bool) {
 	l, w := &v.disk.expectedChecksums, v.n.w
 	wasStored := l.isStored
-	switch l.isStored = false; {
+	l.isStored = false
+	switch {
 	case !slices.Contains(l.hasSum, true):
 	case !hasNewEpoch && wasStored:
 		w.Cover["checksums: an attach finds them"]++
@@ -161,7 +162,8 @@ func (s *storedSums) noteRead(x *checksum.IO, o outcome) {
 		if s.wasCorrupt == nil {
 			s.wasCorrupt = map[unit.Bit]bool{}
 		}
-		if s.wasCorrupt[unit.BitOf(at)] = true; isSecond {
+		s.wasCorrupt[unit.BitOf(at)] = true
+		if isSecond {
 			b := unit.BitOf(at)
 			s.mayFail, d.expectedChecksums.refusals[b] = append(s.mayFail, b), max(d.expectedChecksums.refusals[b], wasRefused)
 		}
@@ -200,7 +202,8 @@ func (s *storedSums) evaluate(r *guardedIO, result checksum.Result, data []uint6
 			*was = mayBeTainted
 		}
 	}
-	if s.noteChange(r); result.Errno != 0 {
+	s.noteChange(r)
+	if result.Errno != 0 {
 		return
 	}
 	isUndisturbed := !r.isOverlaid && !r.isUpset

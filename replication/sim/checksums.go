@@ -94,13 +94,15 @@ func (v *Volume) startSums() {
 	}
 	plan := checksum.Plan{Area: areaOf(d)}
 	label, hasLabel := checksum.DecodeLabel(plan.Area, d.now.sums[plan.LabelAt()-plan.Start:])
-	if plan.Label, plan.IsNew = label, !hasLabel || label.Epoch != d.now.epoch; plan.IsNew {
+	plan.Label, plan.IsNew = label, !hasLabel || label.Epoch != d.now.epoch
+	if plan.IsNew {
 		plan.Label = checksum.Label{Epoch: w.sumDice.Uint64() | 1, IsBlank: w.sumDice.Chance(0.5)}
 		d.setEpoch(plan.Epoch)
 	}
 	v.checkAttach(plan.IsNew)
 	v.sums = &storedSums{v: v, area: plan.Area, scratch: make([]byte, 33*unit.BlockSize), refusedAt: map[unit.Bit]int64{}}
-	if v.sums.attachedAt = w.now; !plan.IsNew && plan.IsOpen(0) {
+	v.sums.attachedAt = w.now
+	if !plan.IsNew && plan.IsOpen(0) {
 		v.sums.stored = bytes.Clone(d.now.sums[unit.BlockSize:])
 	}
 	v.sums.guard = checksum.New(plan, v.sums, v.sums)
@@ -128,7 +130,8 @@ func (v *Volume) letSumsGo() {
 		s.endOwn(s.own[0])
 	}
 	stats := s.guard.Stats()
-	if d.expectedChecksums.isStored = stats.Hinted == 0 && stats.Surveyed > 0; stats.OpenRegions > 0 && !wasBackfilling {
+	d.expectedChecksums.isStored = stats.Hinted == 0 && stats.Surveyed > 0
+	if stats.OpenRegions > 0 && !wasBackfilling {
 		d.w.failf("node %d: volume %d is detached, and its region stays open", v.n.ID, v.num)
 	}
 	d.expectedChecksums.isStored = d.expectedChecksums.isStored && stats.OpenRegions == 0
@@ -180,7 +183,8 @@ func (s *storedSums) Issue(x *checksum.IO) {
 	default:
 		r := s.request(x.ID)
 		s.v.perform(r.io, func(o outcome) {
-			if r.isHole = o.isHole; x.Kind == checksum.FindHole && !o.isHole {
+			r.isHole = o.isHole
+			if x.Kind == checksum.FindHole && !o.isHole {
 				o.errno = checksum.ErrnoNoHole
 			}
 			s.done(x, o.errno)
@@ -288,7 +292,8 @@ func (s *storedSums) Finish(id uint64, result checksum.Result) {
 		}
 		o.errno = 0
 	case checksum.Examine, checksum.Backfill:
-		if o.check = compare.Fits; result.Lacks {
+		o.check = compare.Fits
+		if result.Lacks {
 			o.check = compare.Lacks
 		}
 		fallthrough

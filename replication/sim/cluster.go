@@ -185,7 +185,8 @@ func (c *Cluster) request(v *Volume) *operation {
 	}
 	at := unit.Sector(c.rng.Intn(int(size) - n))
 	if half := c.Conf.Sectors / 2; c.upper != nil {
-		if at %= half - unit.Sector(n); v.n == c.upper {
+		at %= half - unit.Sector(n)
+		if v.n == c.upper {
 			at += half
 		}
 	}

@@ -39,7 +39,8 @@ func (c *Cluster) upAll() {
 // stays true once it holds.
 func (c *Cluster) within(d int64, cond func() bool) bool {
 	for end, step := c.now+d, int64(1e6); c.now < end; step = min(2*step, Second/2) {
-		if c.Run(step); cond() {
+		c.Run(step)
+		if cond() {
 			return true
 		}
 	}

@@ -42,7 +42,8 @@ import (
 // answer checks a request that succeeded, before the oracle sees it.
 func (s *clusterRun) answer(v *Volume, op *operation, data []uint64) {
 	if op.Errno == 0 && op.op == replication.OpFlush {
-		if op.ousted = s.ousted[v]; op.ousted == 0 {
+		op.ousted = s.ousted[v]
+		if op.ousted == 0 {
 			s.flushedIn[v.num] = v.shown()
 		}
 	}

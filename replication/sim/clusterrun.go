@@ -108,7 +108,8 @@ func RunCluster(o Options) (l Result) {
 	if o.Checksums {
 		s.keepSums(o.Seed)
 	}
-	if s.hasCorruption = o.Corruption || o.Checksums; s.hasCorruption || o.Sick {
+	s.hasCorruption = o.Corruption || o.Checksums
+	if s.hasCorruption || o.Sick {
 		s.repairsBadSectors = true
 		defer s.endJobs()
 	}

@@ -142,7 +142,8 @@ func (s *clusterRun) scrubWholeCluster() {
 		for k := range 2 {
 			block := unit.Bit(s.dice.Intn(blocks/16)*16 + 2*i + k)
 			at := block.Sector() + unit.Sector(s.dice.Intn(unit.SectorsPerBit))
-			if damaged[block.Sector().Bytes()] = true; k == 0 {
+			damaged[block.Sector().Bytes()] = true
+			if k == 0 {
 				v.disk.corruptSector(at)
 			} else {
 				v.disk.unreadable = append(v.disk.unreadable, sectorRange{at, at + 1})
@@ -154,7 +155,8 @@ func (s *clusterRun) scrubWholeCluster() {
 		}
 	})
 	for end := s.now + 120*Second; !j.isDone; s.Run(s.dice.Between(1e6, 2e7) + (s.now-end+120*Second)/20) {
-		if s.applications(); s.now > end {
+		s.applications()
+		if s.now > end {
 			s.failf("a scrub of a whole cluster does not end\n%s", s.Dump())
 		}
 	}

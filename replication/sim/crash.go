@@ -86,7 +86,8 @@ const (
 func CrashImages(seed uint64, want int, log func(string)) (report CrashReport, fail *Failure) {
 	c := &crash{Story: newCrashStory(seed), rng: Rand{seed ^ 0xc4a5}, want: want, known: map[uint64]bool{}}
 	c.chance = []float64{0.03, 0.1, 0.3}[c.rng.Intn(3)]
-	if c.Log = log; log != nil {
+	c.Log = log
+	if log != nil {
 		for _, line := range c.Trace() {
 			log(line)
 		}
@@ -124,7 +125,8 @@ func newCrashStory(seed uint64) *Story {
 	if r.Chance(0.3) {
 		conf.Sectors += unit.Sector(r.Between(1, 4000))
 	}
-	if conf.MD, conf.Slots = md.V09, uint32(1+r.Intn(2)*r.Intn(7)); r.Chance(0.4) {
+	conf.MD, conf.Slots = md.V09, uint32(1+r.Intn(2)*r.Intn(7))
+	if r.Chance(0.4) {
 		conf.MD, conf.Slots = md.V08, 1
 	}
 	conf.Meta.External = r.Chance(0.4)

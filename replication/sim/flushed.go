@@ -19,7 +19,8 @@ func (v *Volume) logged(op replication.Op, rng *Rand) replication.Op {
 	if !v.n.w.journal || rng.Chance(0.1) {
 		return op
 	}
-	if v.logs = !v.logs; v.logs {
+	v.logs = !v.logs
+	if v.logs {
 		return replication.OpWrite
 	}
 	return replication.OpFlush

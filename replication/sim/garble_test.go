@@ -20,11 +20,13 @@ type garbler struct {
 const volumeAt, codeAt, headerLen = 4, 6, 16
 
 func (g *garbler) garble(packet []byte) {
-	if g.skip--; g.skip > 0 {
+	g.skip--
+	if g.skip > 0 {
 		return
 	}
 	code := wire.Code(binary.BigEndian.Uint16(packet[codeAt:]))
-	if g.seen[code]++; g.dice.Intn(10+g.seen[code]/4) != 0 {
+	g.seen[code]++
+	if g.dice.Intn(10+g.seen[code]/4) != 0 {
 		return
 	}
 	body := packet[headerLen:]

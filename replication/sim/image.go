@@ -115,7 +115,8 @@ func (c *cut) choose(off uint64, versions [][]byte) {
 func (c *cut) size(limit int) int {
 	n := 1
 	for i := range c.choices {
-		if n *= len(c.choices[i].versions); n >= limit {
+		n *= len(c.choices[i].versions)
+		if n >= limit {
 			return limit
 		}
 	}

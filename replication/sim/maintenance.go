@@ -43,7 +43,8 @@ func (n *Node) provision(gen uint64) {
 		if gen == 0 {
 			v.leaveOldData()
 		}
-		if v.CreateMD(md.V09); gen != 0 {
+		v.CreateMD(md.V09)
+		if gen != 0 {
 			v.editMD(func(s *md.Superblock) {
 				s.CurrentUUID, s.Flags = gen+uint64(v.num)<<48, s.Flags|md.Consistent|md.WasUpToDate
 			})
@@ -112,11 +113,13 @@ func (s *clusterRun) migrate(to *Node) {
 		return
 	}
 	// After 11 seconds the nodes have noticed every lost connection.
-	if s.Run(11 * Second); !s.mayMigrateTo(to, all[0]) {
+	s.Run(11 * Second)
+	if !s.mayMigrateTo(to, all[0]) {
 		return
 	}
 	isDiskless := func(v *Volume) bool { return !v.attached }
-	if s.migrating = true; slices.ContainsFunc(slices.Concat(to.vols, all[0].vols), isDiskless) {
+	s.migrating = true
+	if slices.ContainsFunc(slices.Concat(to.vols, all[0].vols), isDiskless) {
 		// The Primaries write to separate halves of the volume, because a node without a disk cannot detect conflicting
 		// writes.
 		s.upper = to
@@ -140,7 +143,8 @@ func (s *clusterRun) bothWork(from, to *Node) {
 	third, at := s.anyNode(), s.dice.Intn(8)
 	for i := range 4 {
 		s.applications()
-		if s.Run(s.dice.Between(0, 1e6)); i == at && third != to {
+		s.Run(s.dice.Between(0, 1e6))
+		if i == at && third != to {
 			s.kill(third, true)
 		}
 	}

@@ -215,7 +215,8 @@ func (n *Node) ready() {
 	if n.idleAt != n.w.now {
 		n.idleAt, n.idle = n.w.now, 0
 	}
-	if n.idle++; n.idle > 10000 {
+	n.idle++
+	if n.idle > 10000 {
 		n.w.failf("node %d: the core does not come to rest at one time", n.ID)
 	}
 	effects := n.Core.Ready()

@@ -100,7 +100,8 @@ func (v *Volume) perform(io *replication.DiskIO, then func(outcome)) {
 	case replication.OpDiscard, replication.OpWriteZeroes:
 		x.data = make([]uint64, sectors)
 	}
-	if x.isLogged = n.Core.IsLogged(io); x.isLogged {
+	x.isLogged = n.Core.IsLogged(io)
+	if x.isLogged {
 		v.checkLoggedWrite(x)
 	}
 	hole := io.MapOnly && n.findHole(v, io)

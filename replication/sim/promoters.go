@@ -29,7 +29,8 @@ func (c *Cluster) runEagerPromoters(dice *Rand, promote func(*Node), done func()
 		if dice.Chance(0.05) {
 			c.resumeAll()
 		}
-		if c.Run(dice.Between(0, 50e6)); done() {
+		c.Run(dice.Between(0, 50e6))
+		if done() {
 			return true
 		}
 	}

@@ -62,7 +62,8 @@ func (q *messages) push(m *message) {
 
 func (q *messages) pop() message {
 	m := *q.first()
-	if q.gone++; q.len() == 0 {
+	q.gone++
+	if q.len() == 0 {
 		q.clear()
 	}
 	return m

@@ -27,7 +27,8 @@ func TestQueuesKeepTheirOrder(t *testing.T) {
 		if e, m := heap.pop(), fifo.pop(); e.seq != sorted[0].seq || m.at != plain[0] {
 			t.Fatalf("step %d: got event %d and message %d, want %d and %d", seq, e.seq, m.at, sorted[0].seq, plain[0])
 		}
-		if sorted, plain = sorted[1:], plain[1:]; len(heap) != len(sorted) || fifo.len() != len(plain) {
+		sorted, plain = sorted[1:], plain[1:]
+		if len(heap) != len(sorted) || fifo.len() != len(plain) {
 			t.Fatalf("step %d: the lengths are %d and %d, want %d", seq, len(heap), fifo.len(), len(plain))
 		}
 	}

@@ -45,7 +45,8 @@ func (p promise) enumerate(t *testing.T, n int) {
 	for i, first := range failures {
 		for _, second := range failures[i:] {
 			play(t, n, func(s *stage) { p.failTwice(s, first, second) }, func(s *stage) {
-				if s.Conf.Res.Quorum = p.opts; p.tiebreaker {
+				s.Conf.Res.Quorum = p.opts
+				if p.tiebreaker {
 					clients(n - 1)(s)
 				}
 			})
@@ -71,7 +72,8 @@ func (p promise) failTwice(s *stage, failures ...[2]int) {
 			continue
 		}
 		d, _ := s.vol(a).status()
-		if s.expect(d.NoQuorum != p.holds(s, a), "failures %v: node %d: quorum %v", failures, a, !d.NoQuorum); !d.NoQuorum {
+		s.expect(d.NoQuorum != p.holds(s, a), "failures %v: node %d: quorum %v", failures, a, !d.NoQuorum)
+		if !d.NoQuorum {
 			have = append(have, a)
 		}
 	}
@@ -91,8 +93,11 @@ func (p promise) holds(s *stage, a int) bool {
 		there := o.Core != nil && (a == b || !s.link(a, b).dead())
 		if s.client(o) {
 			tiebreaker = there
-		} else if all++; there {
-			reached++
+		} else {
+			all++
+			if there {
+				reached++
+			}
 		}
 	}
 	return p.has(reached, all) || tiebreaker && 2*reached == all

@@ -83,7 +83,8 @@ func TestRecord_TieBreakerGivesQuorumBack(t *testing.T) {
 	for _, wrote := range []bool{false, true} {
 		play(t, 3, func(s *stage) {
 			s.use(nA, 0, 1)
-			if s.kill(nB); wrote {
+			s.kill(nB)
+			if wrote {
 				s.use(nA, 1, 1)
 			}
 			s.kill(nA)
@@ -222,7 +223,8 @@ func TestRecord_OutlastsAHalfOpenConnection(t *testing.T) {
 			s.Run(delay)
 			s.link(nA, nB).Cut()
 			s.link(nA, nB).loseAt(s.Nodes[nB])
-			if s.Wait(60*Second, "the promotion is answered", func() bool { return r.Done }); r.OK() {
+			s.Wait(60*Second, "the promotion is answered", func() bool { return r.Done })
+			if r.OK() {
 				s.submit(nB, replication.OpWrite, 1)
 			}
 			s.Run(Second)

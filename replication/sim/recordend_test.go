@@ -150,7 +150,8 @@ func TestRecord_BeginsAnewWhenAllDisksWereSetBack(t *testing.T) {
 		"to snapshots":          (*Node).restore,
 		"to meta data of day 0": func(n *Node, _ images) { n.provision(firstDay + 1<<32) },
 		"to meta data of day 0, on machines with and without a vote": func(n *Node, _ images) {
-			if n.provision(firstDay + 1<<32); n.ID != nB {
+			n.provision(firstDay + 1<<32)
+			if n.ID != nB {
 				n.vols[0].vote.data = nil
 			}
 		},

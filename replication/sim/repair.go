@@ -46,7 +46,8 @@ func (s *Story) repair() {
 			s.nudge(n)
 		}
 		if s.Until(2*Second, s.settled) {
-			if s.Run(3 * Second); s.settled() {
+			s.Run(3 * Second)
+			if s.settled() {
 				break
 			}
 		}

@@ -94,7 +94,8 @@ func (s *clusterRun) replaceNode(n *Node) {
 		s.addPeer(o, n)
 		o.Command(replication.Command{Kind: replication.CmdConnect, Peer: n.ID})
 	}
-	if s.Restart(n); !s.promised {
+	s.Restart(n)
+	if !s.promised {
 		s.within(60*Second, func() bool { return s.Joined(n) })
 	}
 }
@@ -128,7 +129,8 @@ func (s *clusterRun) remakeVolume(n *Node) {
 			s.addVolume(v)
 		}
 	})
-	if s.applications(); !s.promised {
+	s.applications()
+	if !s.promised {
 		s.Until(20*Second, func() bool { return !n.lacksVolume })
 	}
 }
@@ -143,7 +145,8 @@ func (s *clusterRun) addVolume(v *Volume) {
 			conf.Client = s.client(o)
 			n.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: o.ID, Vol: int(v.num), PeerDev: &conf})
 		}
-		if n.lacksVolume = false; n.incarnation == incarnation && !s.client(n) {
+		n.lacksVolume = false
+		if n.incarnation == incarnation && !s.client(n) {
 			v.Attach(s.Conf.Disk)
 		}
 	})

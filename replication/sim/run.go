@@ -170,7 +170,8 @@ func (c *PairConfig) speak(level uint32) {
 	if level == 0 {
 		return
 	}
-	if c.Level = level; level >= 110 {
+	c.Level = level
+	if level >= 110 {
 		c.Features, c.Release = c.Features|wire.FF2PCV2, release.Current
 	}
 }

@@ -157,7 +157,8 @@ func TestScenario_io_errors_diskless(t *testing.T) {
 		play(t, 3, func(s *stage) {
 			s.primary(nC)
 			d := s.vol(nA).disk
-			if d.full = !reads; reads {
+			d.full = !reads
+			if reads {
 				d.unreadable = []sectorRange{{0, s.Conf.Sectors}}
 			}
 			s.busy(nC, func() bool { return s.vol(nA).Disk() == state.Diskless })

@@ -92,7 +92,8 @@ func TestScenario_io_errors(t *testing.T) {
 				s.vol(bad).disk.unwritable = []sectorRange{{0, 8}}
 				s.write(nA, 0, 2)
 				s.are(state.Diskless, bad)
-				if s.vol(bad).disk.endFaults(); anew {
+				s.vol(bad).disk.endFaults()
+				if anew {
 					s.Nodes[bad].provision(0)
 				}
 				had := s.written(bad)

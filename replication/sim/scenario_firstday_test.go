@@ -154,7 +154,8 @@ func TestScenario_recreate_node_day0_diskless(t *testing.T) {
 			s.primary(nC)
 			s.write(nC, 0, 5)
 			s.Run(Second)
-			if s.kill(nB); deleted {
+			s.kill(nB)
+			if deleted {
 				s.dismiss(nB, nA, nC)
 				s.admit(nB, nA, nC)
 			}

@@ -62,14 +62,18 @@ func (s *clusterRun) setBack(n *Node) {
 		s.applications()
 		s.Run(s.dice.Between(0, 2e6))
 		old = n.takeImages()
-	} else if s.down(n); n.Core == nil {
-		old = n.takeImages()
-		s.Restart(n)
 	} else {
-		return
+		s.down(n)
+		if n.Core == nil {
+			old = n.takeImages()
+			s.Restart(n)
+		} else {
+			return
+		}
 	}
 	s.within(60*Second, settled)
-	if s.applications(); !s.within(60*Second, settled) {
+	s.applications()
+	if !s.within(60*Second, settled) {
 		return
 	}
 	// The peers hear of an activity log transaction within a tenth of a second.
@@ -78,7 +82,8 @@ func (s *clusterRun) setBack(n *Node) {
 	if now, _ := n.vols[0].status(); !settled() || now.Size != before.Size {
 		return
 	}
-	if s.down(n); n.Core != nil {
+	s.down(n)
+	if n.Core != nil {
 		return
 	}
 	s.Cover["image restored"]++

@@ -212,7 +212,8 @@ func (p *player) reach(n *Node, done func() bool) bool {
 	var extra []string
 	var waited int64
 	for end := p.now + requestTimeout; !done() && p.now < end; {
-		if p.runAWhile(); done() {
+		p.runAWhile()
+		if done() {
 			break
 		}
 		if text := p.releaseFor(n); text != "" {

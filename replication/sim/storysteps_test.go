@@ -126,7 +126,8 @@ func (p *player) dropVote(n *Node) {
 }
 
 func (p *player) replaceDaemon(n *Node) {
-	if p.restart(n, p.crash); p.resuming[n] {
+	p.restart(n, p.crash)
+	if p.resuming[n] {
 		p.candidates[n] = nil
 	}
 }
@@ -172,7 +173,8 @@ func (p *player) joinPrimary(n *Node) {
 }
 
 func (p *player) withdraw(n *Node) {
-	if delete(p.candidates, n); n.rising() || n.open() {
+	delete(p.candidates, n)
+	if n.rising() || n.open() {
 		p.deviate("a real promotion cannot be called off")
 	}
 }

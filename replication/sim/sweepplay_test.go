@@ -152,7 +152,8 @@ func (c sweepCase) play(log func(string)) (r result) {
 		if s.user != s.Nodes[0] {
 			s.Do(s.Nodes[0], demotion)
 		}
-		if s.write(s.user); c.layout.idle {
+		s.write(s.user)
+		if c.layout.idle {
 			s.Do(s.user, demotion)
 		}
 		if c.story.before != nil {

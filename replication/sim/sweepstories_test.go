@@ -114,7 +114,8 @@ func (s *scene) interruptPrimaries() {
 	l := s.linkOf(s.user, s.peer)
 	l.Cut()
 	for _, n := range []*Node{s.user, s.peer} {
-		if s.block++; n.open() {
+		s.block++
+		if n.open() {
 			n.vols[0].Submit(replication.OpWrite, unit.Sector(s.block%sweepBlocks*unit.SectorsPerBit), unit.SectorsPerBit, true, nil)
 		}
 	}
@@ -156,7 +157,8 @@ func (s *scene) attach(n *Node) {
 func (s *scene) detachAndWrite() {
 	wasPrimary := s.user.Core.Primary()
 	s.Do(s.peer, detaching)
-	if s.write(s.user); !wasPrimary {
+	s.write(s.user)
+	if !wasPrimary {
 		s.Do(s.user, demotion)
 	}
 }
@@ -338,7 +340,8 @@ func (s *scene) switchOverAndAddVolume() {
 func (s *scene) makePeerAClient() {
 	wasPrimary := s.user.Core.Primary()
 	s.takeDisk(s.peer)
-	if s.write(s.user); !wasPrimary {
+	s.write(s.user)
+	if !wasPrimary {
 		s.Do(s.user, demotion)
 	}
 }
@@ -362,7 +365,8 @@ func (s *scene) upgrade(n *Node) {
 		return
 	}
 	incarnation := n.incarnation
-	if s.handOver(n); n.incarnation == incarnation {
+	s.handOver(n)
+	if n.incarnation == incarnation {
 		s.crash(n)
 	}
 	s.within(Second, func() bool { return n.Core == nil || s.Joined(n) })

@@ -410,7 +410,8 @@ func (s *clusterRun) giveUpVolumes() {
 // volume. giveUp then disconnects the node and tries again.
 func (s *clusterRun) giveUp(n *Node, v *Volume) {
 	invalidate := replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num)}
-	if s.Try(n, invalidate); n.Core == nil || v.Disk() <= state.Inconsistent {
+	s.Try(n, invalidate)
+	if n.Core == nil || v.Disk() <= state.Inconsistent {
 		return
 	}
 	for _, x := range n.Core.Status().Conns {

@@ -201,7 +201,8 @@ func TestPrimaryDiesInANewGeneration(t *testing.T) {
 						s.write(c.to, 0, 1)
 						s.write(c.from, 1, 1)
 						s.kill(nB)
-						if s.Run(Second); s.rng.Chance(0.5) {
+						s.Run(Second)
+						if s.rng.Chance(0.5) {
 							s.write(c.to, 0, 1) // it needs no generation of its own any more
 						}
 						delay := func(l *link, by int64) { l.Min, l.Max = l.Min+by, l.Max+by }
@@ -213,10 +214,12 @@ func TestPrimaryDiesInANewGeneration(t *testing.T) {
 						unaware := s.link(c.from, []int{nA, c.to}[s.rng.Intn(2)])
 						unaware.Cut()
 						unaware.Reset()
-						if s.Nodes[c.from].Kill(s.rng.Chance(0.3)); s.rng.Chance(0.7) {
+						s.Nodes[c.from].Kill(s.rng.Chance(0.3))
+						if s.rng.Chance(0.7) {
 							s.rewrites(c.to, 200, 15*Second)
 						}
-						if s.Run(30 * Second); s.rng.Chance(0.5) {
+						s.Run(30 * Second)
+						if s.rng.Chance(0.5) {
 							unaware.Heal()
 							s.start(c.from)
 							s.Run(30 * Second)
@@ -244,7 +247,8 @@ func TestServerLostInANewGeneration(t *testing.T) {
 					s.Run(Second)
 					s.link(nC, nB).Min, s.link(nC, nB).Max = 20e6, 20e6
 					s.after(10e6+after, func() {
-						if s.link(nC, nB).Cut(); s.rng.Chance(0.5) {
+						s.link(nC, nB).Cut()
+						if s.rng.Chance(0.5) {
 							s.link(nC, nB).Reset()
 						}
 					})

@@ -187,7 +187,8 @@ func (n *Node) evaluate(t *replication.Transition) {
 		return // The resync follows an attach or an invalidate, so no policy has chosen whose data to keep.
 	}
 	if raw, _ := compareUUIDs(&a, &b); raw == hgSplit || raw == hgSplitAuto || a.discards || b.discards {
-		if n.w.truths.decide(uint16(t.Vol)); n.w.policies {
+		n.w.truths.decide(uint16(t.Vol))
+		if n.w.policies {
 			return
 		}
 	}

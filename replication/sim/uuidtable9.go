@@ -32,7 +32,8 @@ const unsaid = ^uint64(0) &^ 1
 func newSide9(u *wire.UUIDs110, w wire.StateWord, other uint8) side9 {
 	s := side9{cur: u.Current &^ 1, flags: u.Flags, primary: w.Role() == uint8(state.Primary), disk: state.Disk(w.Disk())}
 	for n, b := range u.Bitmap {
-		switch b &^= 1; {
+		b &^= 1
+		switch {
 		case n == int(other):
 			s.bm = b
 		case b != 0 && b != unsaid:
@@ -198,7 +199,8 @@ func (n *Node) evaluate9(t *replication.Transition, p *peer, v *Volume, k *annou
 	a.spent = a.level >= 124 && k.said9.DirtyBits == 0 && k.heard9.DirtyBits == 0 && (a.flags|b.flags)&uint64(uuid9.BitsUnreported) == 0
 	b.spent = a.spent
 	if raw, _ := compareUUIDs9(&a, &b); raw == hgSplit || raw == hgSplitAuto || a.has(wire.UUIDFlagDiscardMyData) || b.has(wire.UUIDFlagDiscardMyData) {
-		if n.w.truths.decide(uint16(t.Vol)); n.w.policies {
+		n.w.truths.decide(uint16(t.Vol))
+		if n.w.policies {
 			return
 		}
 	}

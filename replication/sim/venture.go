@@ -303,7 +303,8 @@ func (s *Story) failReads(v *Volume) {
 // replaceDisk gives a Secondary an empty disk with new meta data, beside a Primary that has everything.
 func (s *Story) replaceDisk(n *Node, v *Volume) {
 	replace := func() {
-		if s.know(); v.attached || !s.sane(n, replication.CmdInvalidate) {
+		s.know()
+		if v.attached || !s.sane(n, replication.CmdInvalidate) {
 			return
 		}
 		s.Cover["a disk replaced"]++

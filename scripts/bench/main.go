@@ -107,7 +107,8 @@ func main() {
 		o.nine, o.subjects = true, "urbd"
 	}
 	if o.cpus == 0 {
-		if o.cpus = 2; o.accel == "icount" {
+		o.cpus = 2
+		if o.accel == "icount" {
 			o.cpus = 1 // they would take turns, and what they cost together is what counts
 		}
 	}

@@ -65,7 +65,8 @@ func slowOutside(ctx context.Context, o options) error {
 
 // cellsOfGuest measures the cells that match run, or none for "".
 func cellsOfGuest(ctx context.Context, o options, run, accel, work string) (cells slow.Cells, err error) {
-	if o.run = run; run == "" {
+	o.run = run
+	if run == "" {
 		return nil, nil
 	}
 	if err := runGuest(ctx, o, vm.Config{CPUs: 1, Accel: accel, Result: work}); err != nil {

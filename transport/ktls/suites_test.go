@@ -48,11 +48,13 @@ func TestRecordsFitOpenSSL(t *testing.T) {
 				data, got := make([]byte, size), make([]byte, size)
 				_, _ = random.Read(data[:size/2]) // Zeroes at the end are no padding.
 				must(ours.Write(data))
-				if must(io.ReadFull(out, got)); !bytes.Equal(got, data) {
+				must(io.ReadFull(out, got))
+				if !bytes.Equal(got, data) {
 					t.Errorf("OpenSSL has got other data than our %d bytes", size)
 				}
 				must(in.Write(data))
-				if must(io.ReadFull(ours, got)); !bytes.Equal(got, data) {
+				must(io.ReadFull(ours, got))
+				if !bytes.Equal(got, data) {
 					t.Errorf("we have got other data than OpenSSL's %d bytes", size)
 				}
 			}

@@ -44,7 +44,8 @@ func (l *Lane) Carried(bytes uint64) {
 	if l.bytesLeft == 0 {
 		return
 	}
-	if l.bytesLeft -= min(bytes, l.bytesLeft); l.bytesLeft == 0 {
+	l.bytesLeft -= min(bytes, l.bytesLeft)
+	if l.bytesLeft == 0 {
 		close(l.worn)
 	}
 }
@@ -148,7 +149,8 @@ func (b *Bundle) keep(ctx context.Context, path route.Path, l *Lane) {
 func (b *Bundle) dismiss(l *Lane) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if l.dismiss(); b.keepers != nil {
+	l.dismiss()
+	if b.keepers != nil {
 		b.ring()
 	}
 }

@@ -74,7 +74,8 @@ func (c *chunks) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		got := lanes.Decode(header[:])
-		if c.received++; got.Number != c.received {
+		c.received++
+		if got.Number != c.received {
 			return 0, fmt.Errorf("chunk %d came in place of %d: the peer is still in the last connection", got.Number, c.received)
 		}
 		c.left = int(got.Bytes)
@@ -141,7 +142,8 @@ func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.
 		if err == nil {
 			err = a.handOver(&res)
 		}
-		if a.close(); err == nil {
+		a.close()
+		if err == nil {
 			p.Log.Info().Stringer("from", path.Local).Stringer("to", path.Remote).Msg("path joined")
 			return lanes.Sockets{res.Data, res.Control}, res.Ciphers, nil
 		}

@@ -190,7 +190,8 @@ func (l *listener) pairUp(k *caller, at *calls, stream wire.Code) (data, control
 		if o.waitsAt != at || o.from != k.from || o.stream == stream || !alive(o.conn) {
 			continue
 		}
-		if data, control = o.conn, k.conn; stream == wire.PInitialData {
+		data, control = o.conn, k.conn
+		if stream == wire.PInitialData {
 			data, control = control, data
 		}
 		o.conn, k.conn = nil, nil

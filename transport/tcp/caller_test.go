@@ -208,7 +208,8 @@ func TestNobodyRoamsWithoutProof(t *testing.T) {
 		"tls no":     func(p *Params) { p.Encryption = nil },
 	} {
 		p, _ := roaming(t)
-		if change(&p); p.roams() {
+		change(&p)
+		if p.roams() {
 			t.Errorf("%s: callers are taken from anywhere", name)
 		}
 	}

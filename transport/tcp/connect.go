@@ -311,7 +311,8 @@ const crossedWait = 2 * time.Second
 // accept waits for one incoming connection, and tells whether to wait for another at once.
 func (a *attempt) accept(ctx, turn context.Context) (again bool) {
 	s := a.early
-	if a.early = (socket{}); s.conn == nil {
+	a.early = (socket{})
+	if s.conn == nil {
 		select {
 		case s = <-a.w.conns:
 		case <-time.After(a.acceptTimeout()):

@@ -96,7 +96,8 @@ func TestYields(t *testing.T) {
 		one, other := attempt{p: &a, path: a.withDefaults().Paths[0]}, attempt{p: &b, path: b.withDefaults().Paths[0]}
 		crossings := 1
 		for one.yields() == other.yields() {
-			if crossings++; crossings > 20 {
+			crossings++
+			if crossings > 20 {
 				t.Fatalf("by way of %s: they cross for ever", remote)
 			}
 		}

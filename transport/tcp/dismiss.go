@@ -25,7 +25,8 @@ func (c *Connector) Dismiss(ctx context.Context, p Params, called func()) {
 			_ = pause.For(ctx, retryAfter)
 		}
 		_, err := a.run(ctx)
-		if a.close(); err == nil {
+		a.close()
+		if err == nil {
 			called()
 		}
 	}

@@ -37,7 +37,8 @@ func TestDismissalHasToBeProved(t *testing.T) {
 				}
 			}
 			_, err := new(Connector).Dial(dialing, a)
-			if giveUp(err); !errors.Is(context.Cause(dialing), c.want) {
+			giveUp(err)
+			if !errors.Is(context.Cause(dialing), c.want) {
 				t.Fatalf("the caller has got %v", context.Cause(dialing))
 			}
 			if c.want == ErrRemoved {

@@ -50,8 +50,11 @@ func TestEncryption(t *testing.T) {
 					got = refused
 				} else if n.err != nil {
 					t.Fatal(n.err)
-				} else if n.res.close(); n.res.Encrypted && n.res.Renewable {
-					got = encrypted
+				} else {
+					n.res.close()
+					if n.res.Encrypted && n.res.Renewable {
+						got = encrypted
+					}
 				}
 				if got != c.want {
 					t.Errorf("the connection is %s: %v", got, n.err)

@@ -138,7 +138,8 @@ func TestDRBDOfTomorrow(t *testing.T) {
 			a, _ := s.takesBlindOffer()
 			s.getsNothingMore(a)
 			a, got, err := s.speaksFirst()
-			if s.must(err); got.Flags != wire.FeaturesOfUrbd || got.Mark != 0 {
+			s.must(err)
+			if got.Flags != wire.FeaturesOfUrbd || got.Mark != 0 {
 				t.Errorf("it is offered %+v", got)
 			}
 			s.isTakenFor(a, 0, 124, wire.FeaturesOfUrbd)
@@ -180,7 +181,8 @@ func TestLaterReleases(t *testing.T) {
 		hello.Bytes = append(hello.Bytes, "more"...)
 		s.must(a.send(s.ctx, wire.Level{}, hello))
 		got, err := a.read(s.ctx, 16)
-		if s.must(err); string(got) != "\x83\x74\x02\x67\x75\x00\x00\x08\x00\x00\x00\x07\x00\x00\x00\x00" {
+		s.must(err)
+		if string(got) != "\x83\x74\x02\x67\x75\x00\x00\x08\x00\x00\x00\x07\x00\x00\x00\x00" {
 			t.Errorf("P_HELLO is % x", got)
 		}
 		if level == release.Newest {
@@ -224,7 +226,8 @@ func TestLevelOfPair(t *testing.T) {
 				if n.err != nil {
 					t.Fatal(n.err)
 				}
-				if n.res.close(); n.res.Version != c.version || n.res.Features != c.features || n.res.Release != release.Current {
+				n.res.close()
+				if n.res.Version != c.version || n.res.Features != c.features || n.res.Release != release.Current {
 					t.Errorf("agreed: %+v", n.res)
 				}
 			}

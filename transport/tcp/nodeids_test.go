@@ -13,7 +13,8 @@ func TestDRBD9WithToolsOf84(t *testing.T) {
 	a, _ := s.takesBlindOffer()
 	s.getsNothingMore(a)
 	a, got, err := s.speaksFirst()
-	if s.must(err); got.ProtocolMax != 101 {
+	s.must(err)
+	if got.ProtocolMax != 101 {
 		t.Fatalf("it is offered %+v", got)
 	}
 	s.isTakenFor(a, 0, 101, wire.Features84)
@@ -26,7 +27,8 @@ func TestDRBD9WithWrongNodeIDs(t *testing.T) {
 	a, _ := s.takesBlindOffer()
 	s.getsNothingMore(a)
 	a, got, err := s.speaksFirst()
-	if s.must(err); got.ProtocolMax != 124 {
+	s.must(err)
+	if got.ProtocolMax != 124 {
 		t.Fatalf("it is offered %+v", got)
 	}
 	s.getsNothingMore(a)

@@ -57,7 +57,8 @@ func (a *attempt) reach(ctx context.Context, paths []route.Path) (socket, error)
 				paths, running, next = paths[1:], running+1, time.After(a.headStart())
 			}
 		case o := <-outcomes:
-			if running--; o.err == nil || running+len(paths) == 0 {
+			running--
+			if o.err == nil || running+len(paths) == 0 {
 				return o.socket, o.err
 			}
 			next = time.After(0)

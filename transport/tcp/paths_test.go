@@ -77,7 +77,8 @@ func TestFirstPathIsPreferred(t *testing.T) {
 	go side(testContext(t), &ca, a, out)
 	<-tried
 	go side(testContext(t), &cb, b, out)
-	if connected(t, <-out, <-out); took != a.Paths[0] {
+	connected(t, <-out, <-out)
+	if took != a.Paths[0] {
 		t.Errorf("took %v of %v", took, a.Paths)
 	}
 }

@@ -27,7 +27,8 @@ func (c *Connector) KeepFor(owner any, addrs []netip.AddrPort) {
 		ls.kept[at]++
 	}
 	for _, at := range ls.keptBy[owner] {
-		if ls.kept[at]--; ls.kept[at] > 0 {
+		ls.kept[at]--
+		if ls.kept[at] > 0 {
 			continue
 		}
 		delete(ls.kept, at)

@@ -63,7 +63,8 @@ func (s *BitmapSender) nextRuns(p *Packet, src BitSource, buf []byte) bool {
 		return false
 	}
 	p.Code, p.Bytes = PCompressedBitmap, body
-	if s.pos = next; next == s.n {
+	s.pos = next
+	if next == s.n {
 		s.state = bitmapDone
 	}
 	return true

@@ -181,7 +181,8 @@ func (c *client) data() (more, ok bool) {
 	b := c.q.Buffer(w.tag)
 	n := copy(b[w.got:], c.buf[c.from:c.to])
 	c.from += n
-	if w.got += n; w.got < len(b) {
+	w.got += n
+	if w.got < len(b) {
 		return true, true
 	}
 	i, sector := w.tag, w.sector

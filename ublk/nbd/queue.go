@@ -203,7 +203,8 @@ func (q *Queue) Complete(i uint16, errno int32) {
 		q.put(i) // its data are written: somebody else may need the memory
 	}
 	c := h.client
-	if h.left--; h.left == 0 {
+	h.left--
+	if h.left == 0 {
 		c.answer(head)
 		c.settle()
 	}

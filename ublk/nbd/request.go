@@ -69,10 +69,12 @@ func (c *client) read(head uint16, h *header) {
 		t := &q.tags[i]
 		t.head = head
 		t.bytes = min(rest, q.e.MaxIO)
-		if rest -= t.bytes; last != none {
+		rest -= t.bytes
+		if last != none {
 			q.tags[last].next = i
 		}
-		if last = i; rest == 0 {
+		last = i
+		if rest == 0 {
 			break
 		}
 	}

@@ -90,7 +90,8 @@ func (r *rig) serve() {
 
 // Request is Sink.
 func (r *rig) Request(q *Request) {
-	if r.log = append(r.log, *q); r.deaf {
+	r.log = append(r.log, *q)
+	if r.deaf {
 		return
 	}
 	if r.late {

@@ -55,7 +55,8 @@ func TestScenario_disk_timeout(t *testing.T) {
 				t.Fatalf("let go of a disk with I/O in flight: %v", err)
 			}
 			s, err := ill.e.Status(ill.ctx())
-			if ill.check(err); !s.Devices[0].LowerHangs || s.Devices[0].LowerPend == 0 {
+			ill.check(err)
+			if !s.Devices[0].LowerHangs || s.Devices[0].LowerPend == 0 {
 				t.Errorf("the status does not say what hangs: %+v", s.Devices[0])
 			}
 			stall, old := ill.stall, ill.backing

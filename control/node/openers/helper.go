@@ -151,7 +151,8 @@ func (d *openDisk) open() (r result, err error) {
 	if err == nil && !r.Others {
 		r.Others, err = cached(d.fd, d.marker+pageSize, d.size)
 	}
-	if r.Cached = r.Others; err == nil && !r.Others {
+	r.Cached = r.Others
+	if err == nil && !r.Others {
 		r.Cached, err = cached(d.fd, d.marker, d.marker+pageSize)
 	}
 	return r, err

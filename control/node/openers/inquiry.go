@@ -84,7 +84,8 @@ func (q *inquiry) run(s *session) error {
 		if err := q.closeBehindMarker(s, m); err != nil {
 			return err
 		}
-		if m.release(); m.served {
+		m.release()
+		if m.served {
 			_, _ = s.do(opUnmark, "") // the answer stands, and the next inquiry tries again
 		}
 		return nil

@@ -72,7 +72,8 @@ func (t *Tracker) Close() error {
 	defer t.mu.Unlock()
 	t.mounts.close()
 	fd := t.events
-	if t.events = -1; fd < 0 {
+	t.events = -1
+	if fd < 0 {
 		return nil
 	}
 	return unix.Close(fd)
@@ -346,7 +347,8 @@ func (t *Tracker) search(d *disk, q *inquiry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	was := d.use()
-	if d.searched = found; d.use() != was {
+	d.searched = found
+	if d.use() != was {
 		t.markChanged()
 	}
 }

@@ -35,7 +35,8 @@ func loopTracker(t *testing.T) (*Tracker, string) {
 			t.Errorf("clean up %s: %v %s", dev, err, out)
 		}
 	})
-	if tracker.Uses([]int{0}); tracker.disks[0].handle == "" {
+	tracker.Uses([]int{0})
+	if tracker.disks[0].handle == "" {
 		t.Skip("fanotify can't watch a device node here (it can in the guests)")
 	}
 	return tracker, dev

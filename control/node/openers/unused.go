@@ -79,7 +79,8 @@ func (t *Tracker) check(id int, begin time.Time) (wait <-chan struct{}, timeout 
 		return nil, 0, nil
 	}
 	idle := d.inquiry == nil
-	if t.inquire(d); idle && d.inquiry != nil && !current {
+	t.inquire(d)
+	if idle && d.inquiry != nil && !current {
 		wait = d.inquiry.answered
 	}
 	switch {
@@ -125,7 +126,8 @@ func (t *Tracker) BeginHelper(id int) (ended <-chan struct{}, done func()) {
 	t.ours++
 	none := make(chan struct{})
 	close(none)
-	if ended = none; d.inquiry != nil {
+	ended = none
+	if d.inquiry != nil {
 		ended = d.inquiry.ended
 	}
 	return ended, func() {

@@ -61,7 +61,8 @@ func (d *Dir) LockScope() (scope string, err error) {
 		if err := errors.Join(unix.Fstatfs(fd, &system), unix.Fstat(fd, &folder)); err != nil {
 			return err
 		}
-		if scope = "local"; !slices.Contains(shares, uint32(system.Type)) {
+		scope = "local"
+		if !slices.Contains(shares, uint32(system.Type)) {
 			return nil
 		}
 		boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")

@@ -15,7 +15,8 @@ var ErrNotMade = errors.New("the folder has not been made")
 // With mayCreate a missing folder is made, but not its parent, which may be on a disk that is not mounted.
 func OpenDir(base, path string, mayCreate bool) (*Dir, error) {
 	mkdir, open := os.Mkdir, os.OpenRoot
-	if path = filepath.Clean(path); base != "" {
+	path = filepath.Clean(path)
+	if base != "" {
 		inside := path
 		if filepath.IsAbs(path) {
 			inside, _ = filepath.Rel(base, path) // After an error it is empty, and so not local.

@@ -151,7 +151,8 @@ func TestBackup_RepeatedAfterKills(t *testing.T) {
 	for nth := 1; nth < 24; nth++ {
 		write(t, c, 0, int64(nth)*block*50, noise(byte(nth), 3*block))
 		out, err := beta.Exec(timeout, "", killedAt("fsync", strconv.Itoa(nth), line)...)
-		if check(t, err); out.Status == 128+int(unix.SIGKILL) {
+		check(t, err)
+		if out.Status == 128+int(unix.SIGKILL) {
 			kills++
 		} else if out.Status != 0 {
 			t.Fatalf("after a kill: %+v", out)

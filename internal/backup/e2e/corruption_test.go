@@ -186,7 +186,8 @@ func (l *corruptionLab) expectEqualDisks() {
 		check(l.t, l.load.Holds(n.Disk(0)))
 		lab.Eventually(l.t, timeout, n.Name+": its log", func() error {
 			count, err := n.Mismatches()
-			if check(l.t, err); count == 0 {
+			check(l.t, err)
+			if count == 0 {
 				return errors.New("it has no mismatch")
 			}
 			return nil

@@ -71,7 +71,8 @@ func TestBackup_HeedsWhatIsKnownOfAPair(t *testing.T) {
 			// No backup passes before the Secondary has noticed the cut, either.
 			beta.Cut()
 			out, err := beta.Exec(timeout, "", "urbdadm", "view", r0, "--", "true")
-			if check(t, err); out.Status != 125 || !strings.Contains(out.Stderr, "may be old") && !strings.Contains(out.Stderr, "do not answer") {
+			check(t, err)
+			if out.Status != 125 || !strings.Contains(out.Stderr, "may be old") && !strings.Contains(out.Stderr, "do not answer") {
 				t.Fatalf("a view on a node that is cut off: %+v", out)
 			}
 			c.Each(func(n *native.Node) { n.Await("the loss of the peer", (*native.Status).Alone) })

@@ -86,7 +86,8 @@ func TestBesideLastRelease(t *testing.T) {
 	for round := range 2 {
 		for i, tool := range []string{throughSSH(t, old) + "urbdadm", throughSSH(t, "urbdadm") + old} {
 			write(t, c, 0, int64(i)*mib, noise(byte(1+2*round+i), block))
-			if alpha.Shell(tool + " backup r0 vault:" + folder); len(statesIn(t, alpha, folder)) != 2 {
+			alpha.Shell(tool + " backup r0 vault:" + folder)
+			if len(statesIn(t, alpha, folder)) != 2 {
 				t.Fatalf("%s has not kept just the pin and the newest state", tool)
 			}
 			alpha.Shell(tool + " backup --check vault:" + folder + "; " + tool + " restore vault:" + folder + " " + file + " --yes")

@@ -99,7 +99,8 @@ func TestRestore_Refusals(t *testing.T) {
 	reader, err := os.Open(dir + "/image")
 	check(t, err)
 	var where unix.Statfs_t
-	if check(t, unix.Statfs(dir, &where)); where.Type == unix.EXT4_SUPER_MAGIC || where.Type == unix.TMPFS_MAGIC {
+	check(t, unix.Statfs(dir, &where))
+	if where.Type == unix.EXT4_SUPER_MAGIC || where.Type == unix.TMPFS_MAGIC {
 		adm(t, alpha, "", from+dir+"/image --volume 0 --yes", 1, "in use")
 	}
 	check(t, reader.Close())

@@ -118,10 +118,12 @@ func WriteDestination(resource string, h *SavedDestination) error {
 	next := &SavedDestination{Location: h.Location, ID: h.ID, Keys: h.Keys, Version: h.Version, Earlier: map[string]*Keys{}}
 	maps.Copy(next.Earlier, h.Earlier)
 	if old, _ := ReadDestination(resource); old != nil { // A damaged file is replaced.
-		if maps.Copy(next.Earlier, old.Earlier); old.Keys != nil {
+		maps.Copy(next.Earlier, old.Earlier)
+		if old.Keys != nil {
 			next.Earlier[old.Location] = old.Keys
 		}
-		if next.Version = max(h.Version, old.Version); old.ID == h.ID {
+		next.Version = max(h.Version, old.Version)
+		if old.ID == h.ID {
 			next.Damaged = old.Damaged
 		}
 	}

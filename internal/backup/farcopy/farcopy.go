@@ -177,7 +177,8 @@ type Backup struct {
 // Read returns the schedule and the status of a resource, or nil if it has no schedule on this node.
 func Read(resource string) *Backup {
 	b := &Backup{}
-	if b.Unreadable = scheduleFile.Read(Path(resource), &b.Schedule); errors.Is(b.Unreadable, fs.ErrNotExist) {
+	b.Unreadable = scheduleFile.Read(Path(resource), &b.Schedule)
+	if errors.Is(b.Unreadable, fs.ErrNotExist) {
 		return nil
 	} else if err := b.Check(); b.Unreadable == nil && err != nil {
 		b.Unreadable = scheduleFile.Refuse(Path(resource), err)

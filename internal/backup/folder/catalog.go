@@ -217,7 +217,8 @@ func (c *catalog) check() error {
 		if layerNumber(l.Name) > c.LastLayer {
 			return fmt.Errorf("the layer %s has not been made yet", l.Name)
 		}
-		if hasChild[l.Name] = false; l.Parent != "" {
+		hasChild[l.Name] = false
+		if l.Parent != "" {
 			hasChild[l.Parent] = true
 		}
 	}

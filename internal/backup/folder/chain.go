@@ -136,7 +136,8 @@ func (c chain) resolve(cluster int64, wanted uint32, pieces *[qcow2.ClusterBlock
 				mask &^= uint32(uint64(1)<<(first+count) - 1)
 			}
 		}
-		if wanted &^= e.Data | e.Zero; wanted == 0 {
+		wanted &^= e.Data | e.Zero
+		if wanted == 0 {
 			break
 		}
 	}

@@ -39,7 +39,8 @@ type content struct {
 func (c content) with(fill byte, first, count int64) content {
 	c.blocks = maps.Clone(c.blocks)
 	for i := first; i < first+count; i++ {
-		if c.blocks[i] = fill; fill == 0 {
+		c.blocks[i] = fill
+		if fill == 0 {
 			delete(c.blocks, i)
 		}
 	}
@@ -78,7 +79,8 @@ func store(dir *confined.Dir, c content, at time.Time, keep model.Retention, sto
 				return err
 			}
 		}
-		if next = number + 1; c.blocks[number] == 0 {
+		next = number + 1
+		if c.blocks[number] == 0 {
 			break
 		}
 		b := &block.Batch{Runs: []block.Run{{First: number, Count: 1}}, Data: bytes.Repeat([]byte{c.blocks[number]}, block.Size)}
@@ -327,7 +329,8 @@ func TestLongestChain(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = errors.Join(l.write(i%256, bytes.Repeat([]byte{c.blocks[i%256]}, block.Size), make([]block.Hash, 1)), l.sync())
-		if l.close(); err != nil {
+		l.close()
+		if err != nil {
 			t.Fatal(err)
 		}
 		top = l.Name

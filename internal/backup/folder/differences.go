@@ -92,7 +92,8 @@ func (r *Reader) DifferencesTo(ctx context.Context, volume int, base string, fou
 
 	proven, sum := verifiedRuns{layers: chains[0]}, ours.Checksum
 	err = eachDifference(ctx, chains[0], chains[1], func(number int64, a, b block.Hash) error {
-		if sum.Toggle(a, b); number >= block.Count(ours.Size) {
+		sum.Toggle(a, b)
+		if number >= block.Count(ours.Size) {
 			return nil
 		}
 		run := block.Run{First: number, Count: 1}
@@ -134,7 +135,8 @@ func eachDifference(ctx context.Context, a, b chain, found func(number int64, in
 		return err
 	}
 	err := apart(a, b).walk(0, block.MaxVolume/block.Size, func(p piece) error {
-		if runs, blocks = append(runs, block.Run{First: p.First, Count: p.Count}), blocks+p.Count; blocks < maxPrefetch {
+		runs, blocks = append(runs, block.Run{First: p.First, Count: p.Count}), blocks+p.Count
+		if blocks < maxPrefetch {
 			return nil
 		}
 		return compare()

@@ -80,7 +80,8 @@ func (l *lab) restore(s model.Backup) error {
 	err = r.Read(l.Context(), 0, func(b *block.Batch) error {
 		return b.Each(func(r block.Run, data []byte, _ []block.Hash) error {
 			for i := range r.Count {
-				if got[r.First+i] = data[i*block.Size]; bytes.Count(data[i*block.Size:][:block.Size], data[i*block.Size:][:1]) != block.Size {
+				got[r.First+i] = data[i*block.Size]
+				if bytes.Count(data[i*block.Size:][:block.Size], data[i*block.Size:][:1]) != block.Size {
 					l.Fatalf("%s gives a corrupt block", s.Name())
 				}
 			}

@@ -192,7 +192,8 @@ func (l *layerFiles) writeAt(at int64, data []byte, hashes []block.Hash) error {
 	if _, err := l.out.WriteAt(data, at); err != nil {
 		return err
 	}
-	if l.unwritten += int64(len(data)); l.unwritten >= writeBackEvery {
+	l.unwritten += int64(len(data))
+	if l.unwritten >= writeBackEvery {
 		l.data.WriteBack()
 		l.unwritten = 0
 	}

@@ -58,7 +58,8 @@ func takeLease(dir *confined.Dir) (*lease, error) {
 			dir.Guard = l.renew
 			return l, nil
 		}
-		if l.release(); !errors.Is(err, model.ErrBusy) || tries == 4 {
+		l.release()
+		if !errors.Is(err, model.ErrBusy) || tries == 4 {
 			return nil, err
 		}
 		time.Sleep(mathrand.N(50 * time.Millisecond)) // Two simultaneous contenders both back off.

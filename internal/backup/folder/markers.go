@@ -91,7 +91,8 @@ func (c *catalog) noteRenamed(dir *confined.Dir, name string) error {
 		}
 		start := make([]byte, 4096)
 		_, err = head.ReadAt(start, 0)
-		if head.Close(); err != nil && err != io.EOF && !errors.Is(err, syscall.ESTALE) {
+		head.Close()
+		if err != nil && err != io.EOF && !errors.Is(err, syscall.ESTALE) {
 			return err
 		}
 		match := backedBy().FindSubmatch(start)

@@ -34,7 +34,8 @@ func (c chain) walkPrefetching(runs []block.Run, what needs, do func(piece) erro
 		return nil
 	}
 	note := func(p piece) error {
-		if asked, blocks = append(asked, p), blocks+p.Count; len(asked) < maxPrefetch && blocks < 8*maxPrefetch {
+		asked, blocks = append(asked, p), blocks+p.Count
+		if len(asked) < maxPrefetch && blocks < 8*maxPrefetch {
 			return nil
 		}
 		return flush()

@@ -274,7 +274,8 @@ func (w *Writer) dropBackups() error {
 			continue
 		}
 		heads, err := lockHeads(w.dir, &s, true)
-		if needed[s.Number] = err != nil; err == nil {
+		needed[s.Number] = err != nil
+		if err == nil {
 			locked = append(locked, heads...)
 		} else if !errors.Is(err, errInUse) && !isDamage(err) {
 			return err

@@ -24,7 +24,8 @@ func TestNeededBackupsStay(t *testing.T) {
 	w := l.writer()
 	l.do(model.Operation{Task: model.AddPin, Backup: "1", Holder: model.UserPin})
 	l.do(model.Operation{Task: model.AddPin, Backup: "2", Holder: "restore-r0@alpha"})
-	if l.must(w.Close()); l.catalog().Format != guardedFormat {
+	l.must(w.Close())
+	if l.catalog().Format != guardedFormat {
 		t.Error("0.4 may prune the folder")
 	}
 	l.must(os.Rename(l.path+"/"+l.nameOf(3), l.path+"/before upgrade"))
@@ -70,7 +71,8 @@ func TestRetentionThinsOutOverMinutes(t *testing.T) {
 		l.now = l.now.Add(24 * time.Second)
 		l.backUp(1, 0, 1)
 	}
-	if l.expect(4, 7, 8); l.catalog().Format != guardedFormat {
+	l.expect(4, 7, 8)
+	if l.catalog().Format != guardedFormat {
 		t.Error("0.4 may follow a part of the rule")
 	}
 }
@@ -100,7 +102,8 @@ func TestMergeThatRunsOutOfRoom(t *testing.T) {
 		}
 		w.catalog.Retention = model.Retention{Last: 1}
 		l.must(errors.Join(w.Verify(t.Context(), noProgress), w.Close()))
-		if l.expect(2); l.room() > before-30*block.Size {
+		l.expect(2)
+		if l.room() > before-30*block.Size {
 			t.Errorf("write %d: the layers take %d bytes, and took %d before", failing, l.room(), before)
 		}
 		layers, _ := filepath.Glob(l.path + "/layers/*.qcow2")
@@ -110,7 +113,8 @@ func TestMergeThatRunsOutOfRoom(t *testing.T) {
 		l.keep = model.Retention{Last: 1}
 		l.backUp(3, 100, 3) // The merge that is tried later takes other clusters.
 		l.do(model.Operation{Task: model.Maintain, Maintenance: model.Maintenance{FreeSpace: true}})
-		if l.expect(3); len(l.catalog().Layers) != 1 {
+		l.expect(3)
+		if len(l.catalog().Layers) != 1 {
 			t.Errorf("write %d: these layers are left: %v", failing, l.catalog().Layers)
 		}
 	}
@@ -120,7 +124,8 @@ func TestFailedLayerIsFreedAtOnce(t *testing.T) {
 	l := newLab(t, model.Retention{Last: 9})
 	l.backUp(1, 0, 3)
 	before := l.room()
-	if l.must(store(l.dir, l.volume.with(2, 0, 99), l.now, l.keep, 90)); l.room() != before {
+	l.must(store(l.dir, l.volume.with(2, 0, 99), l.now, l.keep, 90))
+	if l.room() != before {
 		t.Errorf("the layers take %d bytes in place of %d", l.room(), before)
 	}
 }
@@ -149,7 +154,8 @@ func TestOtherFileSystems(t *testing.T) {
 		l.backUp(1, i*100, 2)
 	}
 	l.must(os.WriteFile(l.path+"/layers/.nfs0001", nil, 0o600))
-	if l.backUp(2, 0, 1); l.dir.Lacks("layers/.nfs0001") {
+	l.backUp(2, 0, 1)
+	if l.dir.Lacks("layers/.nfs0001") {
 		t.Error("the file that NFS keeps for a reader is removed")
 	}
 }
@@ -181,7 +187,8 @@ func TestCatalogIsMadeAgain(t *testing.T) {
 				l.must(err)
 				id := l.do(model.Operation{Task: model.AddPin, Holder: model.UserPin}).ID
 				l.backUp(2, 2, 3)
-				if l.backUp(0, 1, 1); isOf04 {
+				l.backUp(0, 1, 1)
+				if isOf04 {
 					l.as04()
 				}
 				l.must(spoil(l.path+"/"+catalogFile, early))
@@ -193,7 +200,8 @@ func TestCatalogIsMadeAgain(t *testing.T) {
 				}
 				l.expect(1, 2, 3)
 				l.keep = model.Retention{Last: 1}
-				if l.backUp(4, 0, 1); isOf04 { // Its retention policy is lost, so all backups are pinned.
+				l.backUp(4, 0, 1)
+				if isOf04 { // Its retention policy is lost, so all backups are pinned.
 					l.expect(1, 2, 3, 4)
 				} else {
 					l.expect(1, 4)

@@ -252,7 +252,8 @@ func (s *verifier) eachVolume(do func(number int, parts []part, all chain) error
 		backup := &s.catalog.Backups[i]
 		for j := range backup.Volumes {
 			v := &backup.Volumes[j]
-			if tops[v.Layer] = v; s.only == nil || s.only[backup.Number] {
+			tops[v.Layer] = v
+			if s.only == nil || s.only[backup.Number] {
 				byVolume[v.Number] = append(byVolume[v.Number], part{backup: backup, volume: v})
 			}
 		}
@@ -264,7 +265,8 @@ func (s *verifier) eachVolume(do func(number int, parts []part, all chain) error
 		}
 		all := chain(slices.Collect(maps.Values(opened)))
 		err := do(number, parts, all)
-		if all.close(); err != nil {
+		all.close()
+		if err != nil {
 			return err
 		}
 	}
@@ -285,7 +287,8 @@ func (s *verifier) open(p *part, tops map[string]*model.Volume, opened map[strin
 				p.unopened = err
 				return
 			}
-			if opened[l.Name] = files; p.below == nil { // The disk is to answer, and not the cache.
+			opened[l.Name] = files
+			if p.below == nil { // The disk is to answer, and not the cache.
 				files.data.WriteBack()
 				files.hashes.WriteBack()
 			}
@@ -325,7 +328,8 @@ func (s *verifier) readParts(parts []part, from, to int64) error {
 		f := findings[p.below]
 		delete(findings, p.below)
 		if f.broken == nil {
-			if f.broken = s.readPart(&p, from, to, &f); f.broken != nil && !isDamage(f.broken) {
+			f.broken = s.readPart(&p, from, to, &f)
+			if f.broken != nil && !isDamage(f.broken) {
 				return f.broken
 			}
 		}
@@ -338,7 +342,8 @@ func (s *verifier) readParts(parts []part, from, to int64) error {
 		case len(f.corrupt) > 0:
 			s.damage[p.backup.Number] = f.corruption
 		}
-		if findings[p.volume] = f; p.backup == s.catalog.newest() {
+		findings[p.volume] = f
+		if p.backup == s.catalog.newest() {
 			s.newest[p.volume.Number] = f
 		}
 	}
@@ -413,7 +418,8 @@ func (s *verifier) checkQueue(f *finding) error {
 		if f.corrupt == nil {
 			f.corrupt = map[int64]bool{}
 		}
-		if f.corrupt[number], f.corruption = true, in.mismatch(number); len(f.corrupt) > mostCorrupt {
+		f.corrupt[number], f.corruption = true, in.mismatch(number)
+		if len(f.corrupt) > mostCorrupt {
 			return f.corruption
 		}
 		return nil

@@ -51,7 +51,8 @@ func TestDamageIsFoundAndHealed(t *testing.T) {
 			l.must(qemuCompares(l.path+"/"+l.nameOf(4)+"/volume0.qcow2", l.volume))
 			l.keep = model.Retention{Last: 1}
 			l.backUp(4, 1, 1)
-			if l.expect(5); len(l.catalog().Layers) != 1 {
+			l.expect(5)
+			if len(l.catalog().Layers) != 1 {
 				t.Errorf("these layers are left: %v", l.catalog().Layers)
 			}
 		})
@@ -177,7 +178,8 @@ func TestOneChangedByte(t *testing.T) {
 			}
 			t.Logf("%s, try %d: byte %d changes by %#x", name, try, at, bits)
 			backups := l.do(model.Operation{}).Backups
-			if l.flip(name, at, bits); name != catalogFile && luck.IntN(2) == 0 {
+			l.flip(name, at, bits)
+			if name != catalogFile && luck.IntN(2) == 0 {
 				l.hide()
 			}
 			l.survives(backups, name == catalogFile)

@@ -90,7 +90,8 @@ func retryWhileChanging(dir *confined.Dir, open func(*catalog) error) error {
 		if tries > 1 && reflect.DeepEqual(c, before) {
 			return failure
 		}
-		if before, failure = c, open(c); failure == nil {
+		before, failure = c, open(c)
+		if failure == nil {
 			return nil
 		}
 	}

@@ -148,7 +148,8 @@ func (c *catalog) adopt(dir *confined.Dir, s model.Backup, needsChecksums bool) 
 				found = append(found, layer{Name: l.Name, Parent: l.Parent, Hashes: l.Hashes, Length: info.Size()})
 			}
 		}
-		if layers.close(); err != nil {
+		layers.close()
+		if err != nil {
 			return err
 		}
 	}

@@ -14,7 +14,8 @@ func TestShare_ReplacedFileIsReadAgain(t *testing.T) {
 	for _, seen := range []error{syscall.ESTALE, fs.ErrNotExist, refuseCatalog(errors.New("its checksum is wrong"))} {
 		reads := 0
 		err := retryWhileReplaced(func() error {
-			if reads++; reads <= 2 {
+			reads++
+			if reads <= 2 {
 				return seen
 			}
 			return nil

@@ -118,7 +118,8 @@ func (w *Writer) Status() model.Status {
 	defer w.mu.Unlock()
 	s := model.Status{ID: w.catalog.ID}
 	if newest := w.catalog.newest(); newest != nil {
-		if s.Newest = new(*newest); w.mustHeal {
+		s.Newest = new(*newest)
+		if w.mustHeal {
 			s.Newest.Mark = ""
 		}
 	}
@@ -344,7 +345,8 @@ func (w *Writer) pruneAfter(ctx context.Context, bytes int64, progress model.Pro
 			return err
 		}
 		for _, s := range w.catalog.Backups {
-			if p.Kept, p.Damage = p.Kept+1, s.Damage; s.Damage != "" {
+			p.Kept, p.Damage = p.Kept+1, s.Damage
+			if s.Damage != "" {
 				p.Damaged = append(p.Damaged, s.Name())
 			}
 		}

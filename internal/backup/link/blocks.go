@@ -97,7 +97,8 @@ func (u *unpacker) unpack(payload []byte) (*block.Batch, error) {
 		return nil, malformed("%d runs of blocks have %d bytes in place of %d", len(runs), len(data), length)
 	}
 	u.batch.Runs, u.batch.Data = runs, data
-	if u.batch.Hash(); block.Digest(u.batch.Hashes) != digest {
+	u.batch.Hash()
+	if block.Digest(u.batch.Hashes) != digest {
 		return nil, errors.New("blocks have changed on their way. Check the memory of both machines, and repeat the command")
 	}
 	return &u.batch, nil

@@ -255,7 +255,8 @@ func (s *server) sendDifferences(ctx context.Context, c call, send func(*block.B
 	var b block.Batch
 	err := s.reader.DifferencesTo(ctx, c.Volume, c.Backup, func(r block.Run) (err error) {
 		r.IsZero = true
-		if b.Runs = block.Append(b.Runs, r); len(b.Runs) == block.PerBatch {
+		b.Runs = block.Append(b.Runs, r)
+		if len(b.Runs) == block.PerBatch {
 			err, b.Runs = send(&b), b.Runs[:0]
 		}
 		return err

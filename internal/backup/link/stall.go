@@ -34,7 +34,8 @@ func (d *stallDetector) tick() {
 	const enough = 4 << 10 // The heartbeats and the detector itself move fewer bytes.
 	bytes, isCounted := procfs.BytesMoved(os.Getpid())
 	frames := d.frames.Load()
-	if d.waited += d.period; !isCounted || frames%2 == 0 || frames != d.lastFrames || bytes >= d.lastBytes+enough {
+	d.waited += d.period
+	if !isCounted || frames%2 == 0 || frames != d.lastFrames || bytes >= d.lastBytes+enough {
 		d.waited = 0
 	}
 	d.lastFrames, d.lastBytes = frames, bytes

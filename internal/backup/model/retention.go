@@ -47,7 +47,8 @@ func (k Retention) Check() error {
 	counts := []int{k.Last, k.Minutely, k.Hourly, k.Daily, k.Weekly, k.Monthly}
 	sum := 0
 	for _, n := range counts {
-		if sum += n; n < 0 || n > MaxKept || sum > MaxKept {
+		sum += n
+		if n < 0 || n > MaxKept || sum > MaxKept {
 			return fmt.Errorf("a retention policy keeps at most %d backups: give numbers from 0 on whose sum is no larger", MaxKept)
 		}
 	}

@@ -167,7 +167,8 @@ func checkIsOwn(resource string, l *model.Listing) error {
 	}
 	newest, own := &l.Backups[len(l.Backups)-1], identity{resource: resource}
 	r, _ := promoter.LoadResource(resource) // The unit of a node that is down sends nothing.
-	if own.update(r, time.Now()); !fitnessOf(r).isFit {
+	own.update(r, time.Now())
+	if !fitnessOf(r).isFit {
 		own.nodes = []string{newest.Node}
 	}
 	return own.claims(newest)
@@ -191,7 +192,8 @@ func (q *request) install(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if s.FolderID, status.Owed = l.ID, 1; len(l.Backups) > 0 {
+		s.FolderID, status.Owed = l.ID, 1
+		if len(l.Backups) > 0 {
 			status.Owed += l.Backups[len(l.Backups)-1].Number
 		}
 	}

@@ -77,8 +77,11 @@ func askPeers(ctx context.Context, r *control.Resource, folder string) (found pe
 		p, askErr := askPeer(ctx, name, r.Name, folder)
 		if askErr != nil {
 			err = askErr
-		} else if found = p; p.Status.Error == "" {
-			break
+		} else {
+			found = p
+			if p.Status.Error == "" {
+				break
+			}
 		}
 	}
 	if found.node == "" {

@@ -98,7 +98,8 @@ func (r *runner) finishRound() {
 		r.publish(func(s *farcopy.Status) { s.Owed = 0 })
 		r.sendErr, r.restsUntil = last.err, last.began.Add(r.turn.succeeded())
 	default:
-		if r.sendErr = last.err; last.hasStalled() {
+		r.sendErr = last.err
+		if last.hasStalled() {
 			r.sendErr = errStalled
 		}
 		isOurFault := last.hasStalled() || errors.Is(last.err, backup.ErrNotFit)

@@ -258,13 +258,15 @@ func (r *runner) publishObservation(self fitness) {
 		}
 		s.Error, s.IsUnfit, s.IsBusy, s.Damaged = text, !self.isFit, r.seen.isBusy, r.seen.damaged
 		s.PolledAt, s.Number, s.Newest, s.Sender = r.polled, r.seen.number, r.seen.newest, r.seen.sender
-		if s.Ahead = ""; r.seen.ahead != nil {
+		s.Ahead = ""
+		if r.seen.ahead != nil {
 			s.Ahead = r.seen.ahead.Name()
 		}
 		if s.Number >= s.Owed {
 			s.Owed = 0
 		}
-		if s.IsSending = r.round != nil && r.round.isBackup; !s.IsSending {
+		s.IsSending = r.round != nil && r.round.isBackup
+		if !s.IsSending {
 			s.IsCopying = false
 		}
 	})

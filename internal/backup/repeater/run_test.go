@@ -81,7 +81,8 @@ func (s *stage) surroundingsOf(a *actor) environment {
 		resource: func() (r *control.Resource) { s.change(func() { r = s.resourceOn(a) }); return r },
 		list: func(context.Context) (l model.Listing, err error) {
 			s.change(func() {
-				if l, err = s.listing, s.listErr; a.lacksKey {
+				l, err = s.listing, s.listErr
+				if a.lacksKey {
 					err = errors.New("no key")
 				}
 				l.Backups = slices.Clone(l.Backups)
@@ -130,7 +131,8 @@ func (s *stage) send(ctx context.Context, a *actor) (r backup.Result, err error)
 	const takes = 700 * time.Millisecond
 	var hangs bool
 	s.change(func() {
-		if hangs, err = a.hangs, a.sendErr; s.listing.IsBusy {
+		hangs, err = a.hangs, a.sendErr
+		if s.listing.IsBusy {
 			err = backup.ErrBusy
 		}
 		if backups := s.listing.Backups; len(backups) > 0 {
@@ -298,7 +300,8 @@ func TestBackupsAreReadBackAndHealedBetweenRareBackups(t *testing.T) {
 		s.start()
 		s.expectGood(150*time.Minute, s.beta, 3*time.Hour)
 		s.change(func() {
-			if s.listing.Backups[0].Damage = "corrupt"; s.maintenanceRuns != 2 {
+			s.listing.Backups[0].Damage = "corrupt"
+			if s.maintenanceRuns != 2 {
 				s.t.Errorf("%d read-backs in two and a half hours", s.maintenanceRuns)
 			}
 		})

@@ -68,16 +68,19 @@ func (p *play) expect(t *testing.T, what string, lasts time.Duration, sender str
 			if p.isCutOff {
 				m.forget()
 				m.wakes = p.now.Add(m.pause())
-			} else if m.wakes = p.now.Add(m.decide(p.now, p.folder, fitnessOf(p.resourceOn(id)))); m.wakes.Equal(p.now) {
-				p.next = p.folder
-				if !m.fails {
-					p.next, senders = observation{newest: p.now, sender: m.node}, append(senders, m.node)
-				}
-				p.folder.isBusy, p.ends = true, p.now.Add(p.takes)
-				if m.fails {
-					m.wakes = p.ends.Add(m.failed(false))
-				} else {
-					m.wakes = p.now.Add(max(m.succeeded(), p.takes))
+			} else {
+				m.wakes = p.now.Add(m.decide(p.now, p.folder, fitnessOf(p.resourceOn(id))))
+				if m.wakes.Equal(p.now) {
+					p.next = p.folder
+					if !m.fails {
+						p.next, senders = observation{newest: p.now, sender: m.node}, append(senders, m.node)
+					}
+					p.folder.isBusy, p.ends = true, p.now.Add(p.takes)
+					if m.fails {
+						m.wakes = p.ends.Add(m.failed(false))
+					} else {
+						m.wakes = p.now.Add(max(m.succeeded(), p.takes))
+					}
 				}
 			}
 		}

@@ -73,14 +73,17 @@ func (w *watch) observe(l *model.Listing, began time.Time, now moment) (s observ
 	if newest.Number == 0 {
 		return s
 	}
-	if s.fault = model.RefuseGivenUp(l.Backups, w.own.present()); s.fault != nil {
+	s.fault = model.RefuseGivenUp(l.Backups, w.own.present())
+	if s.fault != nil {
 		s.isBarred = true
 		return s
 	}
-	if s.isOwed = newest.IsGivenUp(); !s.isOwed && newest.IsAheadOf(w.own.present()) {
+	s.isOwed = newest.IsGivenUp()
+	if !s.isOwed && newest.IsAheadOf(w.own.present()) {
 		s.ahead = &newest
 	}
-	if s.fault = w.own.claims(&newest); s.fault != nil {
+	s.fault = w.own.claims(&newest)
+	if s.fault != nil {
 		return s
 	}
 	s.sender = newest.Node
@@ -98,7 +101,8 @@ func (w *watch) observe(l *model.Listing, began time.Time, now moment) (s observ
 		s.isOwed, s.fault = true, fmt.Errorf("its newest backup cannot be restored: %s. Wait for the next backup, which will be intact", newest.Damage)
 	}
 	// A folder cannot check its files while a sender has the lease.
-	if w.isModified = l.IsModified || w.isModified && l.IsBusy && isSameNewest; w.isModified {
+	w.isModified = l.IsModified || w.isModified && l.IsBusy && isSameNewest
+	if w.isModified {
 		s.fault = errors.New("files of its newest backup are missing or have been changed. Wait for the next backup, which verifies them and replaces what is corrupt")
 		return s
 	}

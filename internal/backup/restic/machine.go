@@ -26,7 +26,8 @@ func CheckMachine() (version string, _ error) {
 	if _, unknown := fmt.Sscanf(string(text), "restic %d.%d", &major, &minor); err != nil || unknown != nil {
 		return "", fmt.Errorf("restic does not tell its release (%w)", cmp.Or(err, unknown))
 	}
-	if version = fmt.Sprintf("%d.%d", major, minor); major == 0 && minor < 14 {
+	version = fmt.Sprintf("%d.%d", major, minor)
+	if major == 0 && minor < 14 {
 		return "", fmt.Errorf("restic %s is older than 0.14", version)
 	}
 	device, root, err := mountDetached()

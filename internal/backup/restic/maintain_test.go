@@ -58,7 +58,8 @@ func TestStoreThatFails(t *testing.T) {
 			}
 			defer store.Close()
 			_, err := repositoryAt(t, "rest:"+store.URL).Do(t.Context(), model.Operation{})
-			if t.Log(err); err == nil || errors.Is(err, model.ErrNoCatalog) || !strings.Contains(err.Error(), c.said) {
+			t.Log(err)
+			if err == nil || errors.Is(err, model.ErrNoCatalog) || !strings.Contains(err.Error(), c.said) {
 				t.Errorf("want %q", c.said)
 			}
 		})

@@ -53,7 +53,8 @@ func TestWhichBackupsHaveVanished(t *testing.T) {
 		if known = look(look(known)); !slices.EqualFunc(known.Vanished, c.vanished, strings.HasSuffix) {
 			t.Errorf("%s: it misses %q, want %q", name, known.Vanished, c.vanished)
 		}
-		if s = fill(); len(c.vanished) > 0 && len(look(known).Vanished) > 0 {
+		s = fill()
+		if len(c.vanished) > 0 && len(look(known).Vanished) > 0 {
 			t.Errorf("%s: it still misses states that are back", name)
 		}
 	}

@@ -194,7 +194,8 @@ func decodeNote(s snapshot, text string) (n note, _ error) {
 	case n.Settings != nil && n.Settings.Retention.Check() != nil:
 		err = noteKind.Refuse(name, n.Settings.Retention.Check())
 	}
-	if n.of = s; err != nil {
+	n.of = s
+	if err != nil {
 		return n, fmt.Errorf("%w: %w", model.ErrDamaged, err)
 	}
 	return n, nil

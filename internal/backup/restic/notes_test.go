@@ -101,7 +101,8 @@ func TestDataAreABackupOnlyAsTheyWereNoted(t *testing.T) {
 	if l := c.listing(); l.NeedsRepair || l.Backups[0].Damage == "" || !l.Backups[0].VerifiedAt.IsZero() || l.Backups[1].VerifiedAt.IsZero() {
 		t.Errorf("only the state with rewritten data is damaged, and it gives %+v", l)
 	}
-	if c.Retention = (model.Retention{Last: 1}); !slices.Contains(c.unneeded(), "data-0") {
+	c.Retention = (model.Retention{Last: 1})
+	if !slices.Contains(c.unneeded(), "data-0") {
 		t.Errorf("the rule forgets only %q", c.unneeded())
 	}
 	original := snapshot{ID: "original", Tree: "tree-0", Tags: s.all[0].Tags}
@@ -156,7 +157,8 @@ func TestWhenAPruningMayHaveRun(t *testing.T) {
 	c := &catalog{}
 	c.apply(note{Sequence: 1, Settings: &settings{}})
 	now := checkpointOf(c)
-	if c.apply(note{Sequence: 2, Pin: "pin"}); c.mayBePrunedSince(now) {
+	c.apply(note{Sequence: 2, Pin: "pin"})
+	if c.mayBePrunedSince(now) {
 		t.Error("a hold counts as a pruning")
 	}
 	for _, then := range []time.Time{now.time.Add(-lockLifetime), now.time.Round(0).Add(-lockLifetime), now.time.Round(0).Add(lockLifetime)} {
@@ -164,7 +166,8 @@ func TestWhenAPruningMayHaveRun(t *testing.T) {
 			t.Errorf("a lock of %v counts as fresh", then)
 		}
 	}
-	if c.apply(note{Sequence: 3, Settings: &settings{}}); !c.mayBePrunedSince(now) {
+	c.apply(note{Sequence: 3, Settings: &settings{}})
+	if !c.mayBePrunedSince(now) {
 		t.Error("new settings are missed")
 	}
 }

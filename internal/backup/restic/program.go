@@ -269,7 +269,8 @@ func (r *Repository) watch(ctx context.Context, pid int, c *run, limit time.Dura
 	for pause.For(ctx, time.Second) == nil {
 		total, isCounted := procfs.BytesMoved(pid) // A kernel that does not count leaves restic to its own limits.
 		if !isCounted || total >= moved+enough {
-			if moved, since = total, time.Now(); r.Alive != nil {
+			moved, since = total, time.Now()
+			if r.Alive != nil {
 				r.Alive()
 			}
 		} else if c.isIdle != nil && c.isIdle() {

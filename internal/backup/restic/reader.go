@@ -123,7 +123,8 @@ func (r *Reader) start(id pieceID) *fetch {
 	r.fetches = append(r.fetches, f)
 	r.running.Go(func() {
 		defer close(f.done)
-		if f.err = r.mount.readFile(id.volume.path(id.index), f.data); f.err == nil {
+		f.err = r.mount.readFile(id.volume.path(id.index), f.data)
+		if f.err == nil {
 			f.digest = sha256.Sum256(f.data)
 		}
 	})
@@ -152,7 +153,8 @@ func (r *Reader) piece(ctx context.Context, id pieceID, next []int64) (_ []byte,
 			return nil, err
 		}
 		// The mount says only EIO. It may also be that a pruning has moved the blobs, which a new restic knows.
-		if f.data, f.err = r.repository.readFile(ctx, r.backup, r.backup.data, path, nil); f.err != nil {
+		f.data, f.err = r.repository.readFile(ctx, r.backup, r.backup.data, path, nil)
+		if f.err != nil {
 			return nil, f.err
 		}
 		r.fetches, f.digest = []*fetch{f}, sha256.Sum256(f.data)
@@ -182,7 +184,8 @@ func (r *Reader) Check(ctx context.Context, progress model.Progress) error {
 			progress(done+offset+length, total)
 			return nil
 		})
-		if done += p.Size; err != nil {
+		done += p.Size
+		if err != nil {
 			return err
 		}
 	}

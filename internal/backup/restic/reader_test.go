@@ -39,11 +39,13 @@ func TestReaderReusesItsBuffers(t *testing.T) {
 	for dice, round := rand.New(rand.NewPCG(1, 1)), 0; round < 100; round++ {
 		index := dice.Int64N(count)
 		data, err := r.piece(t.Context(), pieceID{p, index}, []int64{dice.Int64N(count), dice.Int64N(count)})
-		if r.running.Wait(); err != nil || !bytes.Equal(data, want[index]) {
+		r.running.Wait()
+		if err != nil || !bytes.Equal(data, want[index]) {
 			t.Fatalf("in round %d, piece %d has other data (%v)", round, index, err)
 		}
 	}
-	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > count*mib {
+	runtime.ReadMemStats(&after)
+	if after.TotalAlloc-before.TotalAlloc > count*mib {
 		t.Errorf("it has allocated %d MiB", (after.TotalAlloc-before.TotalAlloc)/mib)
 	}
 }

@@ -200,7 +200,8 @@ func (t *tree) takeBuffer(size int64) []byte {
 	defer t.mu.Unlock()
 	for len(t.spare) > 0 {
 		buffer := t.spare[0]
-		if t.spare = t.spare[1:]; int64(len(buffer)) >= size {
+		t.spare = t.spare[1:]
+		if int64(len(buffer)) >= size {
 			return buffer
 		}
 	}

@@ -42,7 +42,8 @@ func TestRepositoryThatCannotBeOpenedIsAFinding(t *testing.T) {
 			if bad == nil {
 				err = os.Remove(path)
 			}
-			if r.Memory.VarLib = t.TempDir(); err != nil || look(r) == "" {
+			r.Memory.VarLib = t.TempDir()
+			if err != nil || look(r) == "" {
 				t.Errorf("%s with %d bytes is no finding (%v)", path, len(bad), err)
 			}
 		}

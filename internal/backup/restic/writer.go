@@ -82,7 +82,8 @@ func (r *Repository) create(ctx context.Context, c *catalog, id string) (*catalo
 func (w *Writer) Status() model.Status {
 	s := model.Status{ID: w.catalog.ID}
 	if newest := w.catalog.newest(); newest != nil {
-		if s.Newest = new(newest.Backup); newest.isLost {
+		s.Newest = new(newest.Backup)
+		if newest.isLost {
 			s.Newest.Mark = ""
 		}
 	}
@@ -95,12 +96,14 @@ func (w *Writer) Verify(context.Context, model.Progress) error { return nil }
 // Begin decides whether the repository takes a backup.
 func (w *Writer) Begin(ctx context.Context, q model.Request, _ model.Progress) (err error) {
 	c := w.catalog
-	if w.request = q; c.damage != "" && !q.Force {
+	w.request = q
+	if c.damage != "" && !q.Force {
 		return fmt.Errorf("%w: %s. A new backup would share the damaged data. Run '%s'", model.ErrDamaged, c.damage, RepairCommand)
 	}
 	// The catalog was read before the view was opened. So a backup that others overtake does not get a higher number
 	// than theirs.
-	if w.number = 1; c.newest() != nil {
+	w.number = 1
+	if c.newest() != nil {
 		w.number += c.newest().Number
 	}
 	if err := w.admit(q); err != nil || q.IsSecondPass {
@@ -246,11 +249,13 @@ func (p *pass) plan(ctx context.Context, v view.Volume, parent *pieces, alive fu
 				if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 					return nil, fmt.Errorf("look for holes in volume %d: %w", v.Number(), err)
 				}
-				if knownUntil, isHole = offset+extent, isZero; alive != nil {
+				knownUntil, isHole = offset+extent, isZero
+				if alive != nil {
 					alive()
 				}
 			}
-			if next.entries[index] = (entry{}); !isHole || knownUntil < offset+length || p.disputeIn(next, index) != nil {
+			next.entries[index] = (entry{})
+			if !isHole || knownUntil < offset+length || p.disputeIn(next, index) != nil {
 				next.entries[index].version = p.version
 				p.total, p.unread = p.total+length, p.unread+1
 			}

@@ -38,7 +38,8 @@ func (d *differences) add(r block.Run) {
 		d.holes += min(r.End()*block.Size, d.volume.Size) - r.First*block.Size
 	}
 	r.IsZero = false
-	if d.listed = block.Append(d.listed, r); d.set == nil && len(d.listed) <= block.MostListed {
+	d.listed = block.Append(d.listed, r)
+	if d.set == nil && len(d.listed) <= block.MostListed {
 		return
 	}
 	if d.set == nil {
@@ -104,7 +105,8 @@ func (d *differences) requests() iter.Seq[[]block.Run] {
 		for next, end := range d.ranges {
 			for next < end {
 				run := block.Run{First: next, Count: min(end-next, room)}
-				if runs, room, next = append(runs, run), room-run.Count, run.End(); room > 0 && len(runs) < model.MaxRuns {
+				runs, room, next = append(runs, run), room-run.Count, run.End()
+				if room > 0 && len(runs) < model.MaxRuns {
 					continue
 				}
 				if !yield(runs) {

@@ -43,7 +43,8 @@ func (s memoryState) ReadRuns(_ context.Context, _ int, runs []block.Run, take f
 		for number := r.First; number < r.End() && take != nil; number++ {
 			b := block.Batch{Runs: []block.Run{{First: number + s.shift, Count: 1}}, Data: make([]byte, block.Size)}
 			copy(b.Data, s.block(number))
-			if b.Hash(); b.Hashes[0] != (block.Hash{}) {
+			b.Hash()
+			if b.Hashes[0] != (block.Hash{}) {
 				if err := take(&b); err != nil {
 					return err
 				}

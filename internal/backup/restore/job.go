@@ -77,13 +77,15 @@ func (j *Job) Choose(ctx context.Context) (err error) {
 		word = last.Backup
 	}
 	if j.from, err = j.Destination.Open(ctx, word, j.Stderr); err != nil {
-		if j.from = nil; goesOn {
+		j.from = nil
+		if goesOn {
 			return fmt.Errorf("%w.\nAn unfinished restore to %s has begun with that backup, from %s. Name that folder, or choose another backup with --state", err, j.Name, last.Destination)
 		}
 		return err
 	}
 	j.Backup = j.from.Backup()
-	if j.Volumes = j.Backup.Volumes; j.Volume != nil {
+	j.Volumes = j.Backup.Volumes
+	if j.Volume != nil {
 		if j.Backup.Volume(*j.Volume) == nil {
 			return fmt.Errorf("the backup %s has no volume %d: 'urbdadm backup --list' shows the volumes", j.Backup.Name(), *j.Volume)
 		}

@@ -44,7 +44,8 @@ func FindPath(name, varLib string, stderr io.Writer) (_ *Path, err error) {
 	if p.Target, err = filepath.Abs(name); err != nil {
 		return nil, err
 	}
-	if p.Exists = p.info != nil; p.Exists {
+	p.Exists = p.info != nil
+	if p.Exists {
 		p.Target, err = filepath.EvalSymlinks(p.Target)
 	} else if dir, missing := filepath.EvalSymlinks(filepath.Dir(p.Target)); missing == nil {
 		p.Target = filepath.Join(dir, filepath.Base(p.Target))

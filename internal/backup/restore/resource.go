@@ -51,7 +51,8 @@ func FindResource(name string, stderr io.Writer) (*Resource, error) {
 
 func (r *Resource) refresh() error {
 	running, err := client.ExamineNamed(r.name)
-	if r.now = control.FindResource(running, r.name); err == nil && r.now == nil {
+	r.now = control.FindResource(running, r.name)
+	if err == nil && r.now == nil {
 		return fmt.Errorf("%s %w", r.name, ErrNotUp)
 	}
 	return err
@@ -136,7 +137,8 @@ func (r *Resource) Open(ctx context.Context, volumes []model.Volume) (targets []
 	if err := r.CheckFree(volumes); err != nil {
 		return nil, err
 	}
-	if r.written = r.sectorsWritten(); r.last.IsUnfinished() {
+	r.written = r.sectorsWritten()
+	if r.last.IsUnfinished() {
 		if err := r.ask(&genl.RestoreParms{Admits: true}); err != nil {
 			return nil, err
 		}

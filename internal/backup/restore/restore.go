@@ -102,7 +102,8 @@ func (w *writer) advance(count int64) (offset, length int64) {
 	first := &w.left[0]
 	offset = first.First * block.Size
 	length = min(count*block.Size, w.volume.Size-offset)
-	if first.First, first.Count = first.First+count, first.Count-count; first.Count == 0 {
+	first.First, first.Count = first.First+count, first.Count-count
+	if first.Count == 0 {
 		w.left = w.left[1:]
 	}
 	w.written += length

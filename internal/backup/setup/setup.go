@@ -46,7 +46,8 @@ func Gather(conf *config.Resources, resource string) (map[string][]byte, error) 
 		if err == nil && len(text) > room {
 			err = fmt.Errorf("%s would have %d bytes, and a backup has room for %d", name, len(text), room)
 		}
-		if problems = append(problems, err); err == nil {
+		problems = append(problems, err)
+		if err == nil {
 			files[name], room = text, room-len(text)
 		}
 	}

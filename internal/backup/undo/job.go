@@ -72,7 +72,8 @@ func (j *Job) reach(host string) error {
 	}
 	n := &node{Session: session}
 	r, err := j.ask(n, request{Do: stepStatus})
-	if n.status = r.Status; err == nil && n.Down != "" {
+	n.status = r.Status
+	if err == nil && n.Down != "" {
 		err = fmt.Errorf("%s: %s", host, n.Down)
 	}
 	if err != nil {
@@ -110,7 +111,8 @@ func (j *Job) begin() error {
 		}
 	}
 	r, err := j.ask(near, request{Do: stepList})
-	if j.listing = r.Listing; err != nil {
+	j.listing = r.Listing
+	if err != nil {
 		return err
 	}
 	if j.saved.ID != "" && j.listing.ID != j.saved.ID && j.newest() == nil && !j.Anew {

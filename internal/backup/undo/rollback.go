@@ -41,7 +41,8 @@ func (j *Job) Rollback(word string) (err error) {
 	if err := r.plan(word); err != nil {
 		return remote.Unchanged(err)
 	}
-	if r.show(word); j.DryRun {
+	r.show(word)
+	if j.DryRun {
 		return nil
 	}
 	if err := remote.Confirm(j.Yes, j.In, j.Out); err != nil {
@@ -97,7 +98,8 @@ func (r *rollback) plan(word string) (err error) {
 	if err == nil {
 		r.sender, err = r.Job.sender()
 	}
-	switch r.writer = r.sender; {
+	r.writer = r.sender
+	switch {
 	case err != nil:
 		return err
 	case len(primaries) > 1:
@@ -260,7 +262,8 @@ func (a *agent) write(ctx context.Context, q *request) (int64, error) {
 
 func (a *agent) leave(ctx context.Context, resource string) error {
 	a.job.Close()
-	if a.job = nil; !a.isPromoted {
+	a.job = nil
+	if !a.isPromoted {
 		return nil
 	}
 	a.isPromoted = false

@@ -95,11 +95,13 @@ func (j *Job) Spread(staying []string) error {
 		n := &node{Session: session}
 		j.nodes = append(j.nodes, n)
 		r, err := j.ask(n, request{Do: stepStatus})
-		if n.status = r.Status; err != nil {
+		n.status = r.Status
+		if err != nil {
 			return err
 		}
 	}
-	if j.saved, j.isRepeated = j.knownDestination(j.nodes[0]); j.saved == nil || j.isRepeated {
+	j.saved, j.isRepeated = j.knownDestination(j.nodes[0])
+	if j.saved == nil || j.isRepeated {
 		return nil
 	}
 	for _, n := range j.nodes {

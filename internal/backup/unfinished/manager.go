@@ -167,7 +167,8 @@ func (k *Manager) Facts(view View) control.RestoreFacts {
 	f := control.RestoreFacts{Restore: k.Current(view.Stamps), PeerErrors: map[string]string{}}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if f.IsStored = k.storedTurn == f.Version; f.IsStored && k.storeError != nil {
+	f.IsStored = k.storedTurn == f.Version
+	if f.IsStored && k.storeError != nil {
 		f.IsStored, f.StoreError = false, fmt.Sprintf("%.400v", k.storeError)
 	}
 	for _, p := range view.Peers {
@@ -206,7 +207,8 @@ func (k *Manager) Set(view View, next control.Restore) error {
 func (k *Manager) Admit(admits bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.admitsUntil = (time.Time{}); admits {
+	k.admitsUntil = (time.Time{})
+	if admits {
 		k.admitsUntil = time.Now().Add(admission)
 	}
 }

@@ -83,7 +83,8 @@ func cut(nodes ...*node) {
 // settle takes steps until no manager has work.
 func settle(nodes ...*node) {
 	for rounds, isBusy := 0, true; isBusy; rounds++ {
-		if isBusy = false; rounds > 20 {
+		isBusy = false
+		if rounds > 20 {
 			nodes[0].t.Fatal("the keepers do not stop talking")
 		}
 		for _, n := range nodes {

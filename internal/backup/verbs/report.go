@@ -194,7 +194,8 @@ func (c command) readBackup(ctx context.Context, o backup.Options, word string) 
 	}
 	bar := newCopyBar(c.Err, s.Resource)
 	err = r.Check(ctx, func(done, total int64) { bar.show("checking", done, total) })
-	if bar.clear(); err == nil {
+	bar.clear()
+	if err == nil {
 		_, err = r.Attachments()
 	}
 	if err != nil {
@@ -235,7 +236,8 @@ func (b *copyBar) show(step string, done, total int64) {
 	if total <= 0 || step == b.step && now.Sub(b.shown) < pause {
 		return
 	}
-	if b.shown = now; step != b.step {
+	b.shown = now
+	if step != b.step {
 		b.step, b.began = step, now
 	}
 	part := min(max(float64(done)/float64(total), 0), 1)

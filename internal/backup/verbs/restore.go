@@ -65,7 +65,8 @@ func (c command) restore() int {
 	context.AfterFunc(ctx, stop)
 	bar := newCopyBar(c.Err, r.job.Name)
 	r.job.Stderr, r.job.Progress = c.Err, bar.showOrClear
-	switch err = r.findTarget(); {
+	err = r.findTarget()
+	switch {
 	case err != nil:
 		err = fmt.Errorf("%w. Nothing was changed", err)
 	case mode == "give-up":
@@ -122,7 +123,8 @@ func (c *restoreCall) findTarget() (err error) {
 		}
 		return err
 	}
-	switch c.resource, err = restore.FindResource(j.Name, c.Err); {
+	c.resource, err = restore.FindResource(j.Name, c.Err)
+	switch {
 	case errors.Is(err, restore.ErrNotUp):
 		return fmt.Errorf("no resource %s is up on this node. Write ./%[1]s if you mean a file", j.Name)
 	case err != nil:

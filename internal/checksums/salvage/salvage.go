@@ -105,7 +105,8 @@ func (b Blocks) newFile(folder, node string) (*File, error) {
 }
 
 func (f *File) add(c view.Copy) error {
-	if f.blocks++; c.IsUnreadable {
+	f.blocks++
+	if c.IsUnreadable {
 		f.Unreadable++
 	} else if c.IsCorrupt {
 		f.Corrupt++

@@ -41,7 +41,8 @@ func InspectDisk(path string) (LowerDisk, error) {
 	if _, err := f.ReadAt(page, 0); err != nil {
 		return disk, err
 	}
-	if disk.PhysicalVolume = hasLVMLabel(page); disk.PhysicalVolume {
+	disk.PhysicalVolume = hasLVMLabel(page)
+	if disk.PhysicalVolume {
 		disk.Aliases = slices.DeleteFunc(namesOf(path, "/dev"), func(name string) bool { return slices.Contains(disk.Names, name) })
 	}
 	return disk, nil

@@ -15,7 +15,8 @@ func TestWatchFolder(t *testing.T) {
 		var told []string
 		WatchFolder(ctx, 3*time.Second, func() string {
 			why := answers[0]
-			switch answers = answers[1:]; why {
+			answers = answers[1:]
+			switch why {
 			case "slow":
 				time.Sleep(time.Minute)
 				return ""

@@ -228,7 +228,8 @@ func TestStories(t *testing.T) {
 		}},
 	} {
 		w := newWorld(3)
-		if c.play(w); w.story() != c.want {
+		c.play(w)
+		if w.story() != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, w.story(), c.want)
 		}
 	}
@@ -254,7 +255,8 @@ func TestNoFlood(t *testing.T) {
 		w.nodes[0].moves, w.nodes[1].moves = i+1, i+1
 		w.step()
 	}
-	if w.run(100); len(w.got) > 30 || w.got[len(w.got)-1].Count != int(sixHours) {
+	w.run(100)
+	if len(w.got) > 30 || w.got[len(w.got)-1].Count != int(sixHours) {
 		t.Errorf("a service that moves at each look: %s", w.story())
 	}
 }
@@ -291,7 +293,8 @@ func (w *world) storm(r *rand.Rand, fault func(*node)) (troubles []trouble) {
 		w.step()
 		for _, n := range w.nodes {
 			before := looked[n]
-			if looked[n] = nil; n.isOff || n.isBlind {
+			looked[n] = nil
+			if n.isOff || n.isBlind {
 				continue
 			}
 			looked[n] = maps.Clone(n.sees)

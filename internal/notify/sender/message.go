@@ -96,7 +96,8 @@ func compose(node string, due []alerts.Item) Message {
 		if d.Change.IsEnd() {
 			i.Risk, i.Next = "", ""
 		}
-		if items = append(items, i); n < maxInText {
+		items = append(items, i)
+		if n < maxInText {
 			body.WriteString(i.paragraph())
 		}
 	}

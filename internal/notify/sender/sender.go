@@ -200,7 +200,8 @@ func (t *Sender) store() {
 func (t *Sender) awaitSave(timeout time.Duration) bool {
 	select {
 	case err := <-t.saving:
-		if t.saving = nil; err != nil {
+		t.saving = nil
+		if err != nil {
 			t.saved = nil
 			t.Log.Debug().Err(err).Msg("the record of sent messages would not outlast a reboot")
 		}

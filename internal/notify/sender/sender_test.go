@@ -75,7 +75,8 @@ func listenForMail(t *testing.T) <-chan letter {
 			c, l := textproto.NewConn(socket), letter{}
 			for answer := "220 ready"; c.PrintfLine("%s", answer) == nil; {
 				line, err := c.ReadLine()
-				if answer = "250 ok"; err != nil {
+				answer = "250 ok"
+				if err != nil {
 					break
 				} else if to, is := strings.CutPrefix(line, "RCPT TO:"); is {
 					l.to = append(l.to, to)

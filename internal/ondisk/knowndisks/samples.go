@@ -107,7 +107,8 @@ func samplesAt(disk io.ReaderAt, size uint64, offsets []uint64, length int) ([]s
 // latestOffsets joins two lists of written offsets, which both have the newest first, and drops the oldest.
 func latestOffsets(newer, older []uint64) (offsets []uint64) {
 	for _, at := range slices.Concat(newer, older) {
-		if at &^= sampleBytes - 1; len(offsets) < maxWritten && !slices.Contains(offsets, at) {
+		at &^= sampleBytes - 1
+		if len(offsets) < maxWritten && !slices.Contains(offsets, at) {
 			offsets = append(offsets, at)
 		}
 	}

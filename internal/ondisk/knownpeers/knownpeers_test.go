@@ -88,7 +88,8 @@ func TestBook(t *testing.T) {
 		t.Fatalf("after damage: %+v, %v", b.pages, err)
 	}
 	must(t, home.Use(statefile.Peers, b.write))
-	if b, _ = Open(home); !b.IsLost(1) {
+	b, _ = Open(home)
+	if !b.IsLost(1) {
 		t.Fatalf("after damage and a reboot: %+v", b.pages)
 	}
 	b.Accept(1 << 1)

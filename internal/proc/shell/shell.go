@@ -37,7 +37,8 @@ func split(line string) (assignments [][]string, program, arguments string) {
 	for found := assignment().FindStringSubmatch(line); found != nil; found = assignment().FindStringSubmatch(line) {
 		assignments, line = append(assignments, found), line[len(found[0]):]
 	}
-	if program, arguments, _ = strings.Cut(line, " "); !programName().MatchString(program) {
+	program, arguments, _ = strings.Cut(line, " ")
+	if !programName().MatchString(program) {
 		return nil, "", line
 	}
 	return assignments, program, arguments

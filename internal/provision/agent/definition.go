@@ -47,7 +47,8 @@ func volumesOf(h *config.Host) (all []protocol.Volume) {
 	for _, v := range h.Volumes {
 		next := protocol.Volume{Number: v.VNR, Minor: v.Minor}
 		if !v.Diskless() {
-			if next.Disk = v.Disk; v.MetaDisk != "internal" {
+			next.Disk = v.Disk
+			if v.MetaDisk != "internal" {
 				next.MetaDisk, next.IsIndexed = v.MetaDisk, v.MetaIndex >= 0
 			}
 		}

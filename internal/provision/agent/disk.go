@@ -42,7 +42,8 @@ func openDisk(path string, mode int, mayBeFile bool) (*blockDevice, error) {
 	}
 	d := &blockDevice{}
 	d.File, err = os.OpenFile(path, mode|os.O_EXCL, 0)
-	if d.busy = errors.Is(err, unix.EBUSY); d.busy {
+	d.busy = errors.Is(err, unix.EBUSY)
+	if d.busy {
 		d.File, err = os.Open(path)
 	}
 	if err != nil {

@@ -132,7 +132,8 @@ func (a *agent) surveyConfig(s *protocol.Survey) error {
 		}
 	}
 	existing, err := os.ReadFile(s.File)
-	if s.Existing = string(existing); errors.Is(err, os.ErrNotExist) {
+	s.Existing = string(existing)
+	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	return err

@@ -44,7 +44,8 @@ func (c *change) await(s reshape.Step) error {
 			return fmt.Errorf("%s, and that has not changed for %v. 'urbdadm health --all-nodes %s' says why", missing, protocol.ConnectTimeout, c.Resource)
 		}
 		if time.Since(reported) > provision.ReportPeriod {
-			if reported = time.Now(); owed > 0 {
+			reported = time.Now()
+			if owed > 0 {
 				missing += ", and " + prose.Size(owed) + " are left to copy"
 			}
 			fmt.Fprintf(c.out, "Waiting: %s.\n", missing)

@@ -68,7 +68,8 @@ func (c *change) zeroNewSpace(nodes []*nodeset.Node) error {
 		for i, p := range nodes {
 			round.Go(func() {
 				var r *protocol.ChangeReply
-				if r, errs[i] = p.Do(protocol.StepZero, protocol.ChangeRequest{KeepsNewSpace: c.spec.KeepsNewSpace}); errs[i] == nil && r.LeftToZero > 0 {
+				r, errs[i] = p.Do(protocol.StepZero, protocol.ChangeRequest{KeepsNewSpace: c.spec.KeepsNewSpace})
+				if errs[i] == nil && r.LeftToZero > 0 {
 					progress[i] = fmt.Sprintf("%s on %s", prose.Size(r.LeftToZero), p.NodeName)
 				}
 			})

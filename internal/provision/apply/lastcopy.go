@@ -80,7 +80,8 @@ func (c *change) scrubBeforeLoss(leaver *nodeset.Node) error {
 		case !s.IsActive():
 			return fmt.Errorf("the scrub of %s has stopped: %s. Repeat the command", c.Resource, s.Why)
 		case s.State == control.ScrubRunning:
-			if running = time.Now(); time.Since(reported) > provision.ReportPeriod {
+			running = time.Now()
+			if time.Since(reported) > provision.ReportPeriod {
 				reported = running
 				fmt.Fprintf(c.out, "Waiting: %s of %s are compared.\n", prose.Size(s.Done), prose.Size(s.Total))
 			}

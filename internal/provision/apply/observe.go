@@ -55,7 +55,8 @@ func (c *change) hasQuorum(p *nodeset.Node) bool {
 func (c *change) viewpoint() *nodeset.Node {
 	rank := func(p *nodeset.Node) (rank int) {
 		for _, counts := range []bool{c.hasQuorum(p), p.IsPrimary(), c.isGood(p), c.targets[p.NodeName].wanted != nil, p.State != nil} {
-			if rank *= 2; counts {
+			rank *= 2
+			if counts {
 				rank++
 			}
 		}

@@ -137,7 +137,8 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	}
 	switch s.Change {
 	case reshape.Join:
-		if add("Write %s.", p.File); p.Systemd {
+		add("Write %s.", p.File)
+		if p.Systemd {
 			add("Enable and start the units urbd and urbd@%s, and the timer of the monthly scrub.", c.Resource)
 		} else {
 			add("Bring the resource up. Without the units of urbd for systemd, nothing does that at the next boot.")

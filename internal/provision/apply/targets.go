@@ -137,7 +137,8 @@ func (c *change) assignIdentity(p *nodeset.Node, h *protocol.Host) error {
 		return fmt.Errorf("%s calls itself %q (uname -n): give it a plain host name", p.Arg.Host, p.NodeName)
 	}
 	if h.ID < 0 {
-		if h.ID = c.unusedID(); h.ID < 0 {
+		h.ID = c.unusedID()
+		if h.ID < 0 {
 			return fmt.Errorf("%s has no node-id left for %s. Remove another node first", c.Resource, p.NodeName)
 		}
 	}

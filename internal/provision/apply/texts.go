@@ -123,7 +123,8 @@ func (c *change) hostsOf(p *nodeset.Node, layout reshape.Layout, changed []strin
 			next = configured.Host // A node may know another one under an address of its own.
 		}
 		v := h.Volume(c.Lead.Own().Volumes[0].Number)
-		if next.Disk, next.MetaDisk = v.Disk, v.MetaDisk; isChanged && m.Disk == "" { // A node may join as a client first.
+		next.Disk, next.MetaDisk = v.Disk, v.MetaDisk
+		if isChanged && m.Disk == "" { // A node may join as a client first.
 			next.Disk, next.MetaDisk = "", ""
 		}
 		hosts = append(hosts, next)

@@ -220,7 +220,8 @@ func (c *change) editWitness(files map[*nodeset.Node]confedit.File, servers []co
 		if err != nil {
 			return fmt.Errorf("%s: %s cannot be edited safely: %w.\n'urbdadm init --print' with --witness shows the lines of a witness. Write them into the file by hand, and run 'urbdadm apply %s'", p.NodeName, p.File, err, c.Resource)
 		}
-		if files[p] = file; !isServer {
+		files[p] = file
+		if !isServer {
 			continue
 		}
 		if err := c.checkWitnessText(p, file.Text, w.next != nil); err != nil {

@@ -26,7 +26,8 @@ func HostOf(h *config.Host) Host {
 	host := Host{Name: h.Name, ID: h.NodeID, Address: h.Address}
 	if len(h.Volumes) > 0 && !h.Volumes[0].Diskless() {
 		v := h.Volumes[0]
-		if host.Disk = v.Disk; v.MetaDisk != "internal" {
+		host.Disk = v.Disk
+		if v.MetaDisk != "internal" {
 			host.MetaDisk = v.MetaDisk
 		}
 	}

@@ -50,7 +50,8 @@ func (s *scanner) body() (all []*statement) {
 		if c == '}' {
 			break
 		}
-		if next.isSection = c == '{'; next.isSection {
+		next.isSection = c == '{'
+		if next.isSection {
 			next.body = s.body()
 		}
 		next.end = s.at

@@ -113,7 +113,8 @@ func (e *editor) addWitness(w *Witness) error {
 	}
 	// The port is that of the resource, because no two resources may have the same address.
 	placeholder := Host{Address: servers[0].Address}
-	if placeholder.Address.Addr = "0.0.0.0"; placeholder.Address.Family == "ipv6" {
+	placeholder.Address.Addr = "0.0.0.0"
+	if placeholder.Address.Family == "ipv6" {
 		placeholder.Address.Addr = "::"
 	}
 	body := []string{"# It only votes, and has no copy of this file. Its connections say where it is.",

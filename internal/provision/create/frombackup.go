@@ -47,7 +47,8 @@ func openBackup(spec *provision.Spec, members []*member, stderr io.Writer) (_ *b
 			last = m.Restore
 		}
 	}
-	if s.isUnfinished = last.IsUnfinished(); s.isUnfinished && word == "" {
+	s.isUnfinished = last.IsUnfinished()
+	if s.isUnfinished && word == "" {
 		word = last.Backup
 	}
 	if s.from, err = s.Location.Open(context.Background(), word, stderr); err != nil {
@@ -281,7 +282,8 @@ func (p *plan) finishRestore(std provision.Streams) error {
 	if err == nil {
 		err = job.Write(ctx)
 	}
-	if s.Progress("", 0, 0); err != nil {
+	s.Progress("", 0, 0)
+	if err != nil {
 		return err
 	}
 	fmt.Fprintf(std.Out, "\n%s is set up, and has %s. %s is Primary.\n", name, job.What(), to.member.Name)
@@ -300,7 +302,8 @@ func (p *plan) chooseRestorer(stderr io.Writer) (best *restorer, _ error) {
 		}
 		rank := 0
 		for _, isPreferred := range []bool{r.Restore.IsPrimary, m == p.source(), r.Restore.HasGoodDisks, m.isLocal} {
-			if rank *= 2; isPreferred {
+			rank *= 2
+			if isPreferred {
 				rank++
 			}
 		}

@@ -134,7 +134,8 @@ func (p *plan) choose() error {
 		p.choices = choices{secret: rand.Text(), port: p.spec.Port, minor: p.spec.Minor}
 	} else {
 		p.choices, _ = choicesIn(p.members[earlier].Existing)
-		if p.port = cmp.Or(p.spec.Port, p.port); p.spec.Minor >= 0 {
+		p.port = cmp.Or(p.spec.Port, p.port)
+		if p.spec.Minor >= 0 {
 			p.minor = p.spec.Minor
 		}
 	}
@@ -171,7 +172,8 @@ func (p *plan) choose() error {
 		p.minor = firstFree(firstMinor, minors)
 	}
 	if p.port == 0 {
-		if p.port = firstFree(protocol.FirstPort, ports); p.port >= protocol.FirstPort+protocol.PortsTried {
+		p.port = firstFree(protocol.FirstPort, ports)
+		if p.port >= protocol.FirstPort+protocol.PortsTried {
 			return fmt.Errorf("no TCP port from %d on was found that is free on all nodes: name one with --port", protocol.FirstPort)
 		}
 	}

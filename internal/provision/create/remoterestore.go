@@ -57,7 +57,8 @@ type remoteTarget struct {
 
 func (t *remoteTarget) add(p protocol.Piece) error {
 	t.next.Pieces = append(t.next.Pieces, p)
-	if t.bytes += int64(len(p.Data)) + p.Zeroes; t.bytes < bytesPerRequest {
+	t.bytes += int64(len(p.Data)) + p.Zeroes
+	if t.bytes < bytesPerRequest {
 		return nil
 	}
 	return t.send()

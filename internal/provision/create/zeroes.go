@@ -102,7 +102,8 @@ func (p *plan) prepareDisks(out io.Writer) error {
 		for _, d := range open {
 			round.Go(func() {
 				var r *protocol.Reply
-				if r, d.err = d.ask(d.request); d.err == nil {
+				r, d.err = d.ask(d.request)
+				if d.err == nil {
 					d.left = r.Left
 				}
 			})

@@ -14,7 +14,8 @@ func TestRollback_RefusedOnAFullFolderLeavesNoSnapshot(t *testing.T) {
 	alpha.Fails("dd", "if=/dev/zero", "of=/var/lib/urbd/filler")
 
 	said := alpha.Fails("urbdadm", "rollback", "demo", "first", "--yes").Stderr
-	if expectText(t, said, "its record of the restore", "Nothing was changed"); strings.Contains(said, "warning") {
+	expectText(t, said, "its record of the restore", "Nothing was changed")
+	if strings.Contains(said, "warning") {
 		t.Errorf("the refusal comes with a warning:\n%s", said)
 	}
 	alpha.Run("rm", "/var/lib/urbd/filler")

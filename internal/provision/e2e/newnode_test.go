@@ -54,7 +54,8 @@ func TestApply_ChecksTheServiceFirstAndHandsOnTheBackup(t *testing.T) {
 	delta.Put("/etc/systemd/system/app.service", unit)
 	delta.Sh("systemctl daemon-reload")
 	said := beta.Sh(replace)
-	if expectText(t, said, "delta has got the service", "delta has got the repeated backup"); strings.Contains(said, "another volume") {
+	expectText(t, said, "delta has got the service", "delta has got the repeated backup")
+	if strings.Contains(said, "another volume") {
 		t.Errorf("the new server disowns the backup:\n%s", said)
 	}
 	lab.Eventually(t, time.Minute, "the new server knows the backup", func() error {

@@ -116,7 +116,8 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 		}
 	}
 	out := alpha.Fails("urbdadm", "view", "--from", "gamma:/var/backups/old", "--", "sh", "-c", `nbdcopy "$URBD_VIEW" null: || true`)
-	if expectText(t, out.Stderr, "does not match its hash"); out.Status != 125 {
+	expectText(t, out.Stderr, "does not match its hash")
+	if out.Status != 125 {
 		t.Errorf("the view of a corrupt backup ends with %d", out.Status)
 	}
 }

@@ -17,7 +17,8 @@ func TestGrowth_ZeroesTheSpareRoomOfKeptData(t *testing.T) {
 
 	beta.Disk(0).Grow(64, 'Y')
 	said := alpha.Run("sh", "-c", "urbdadm apply demo "+nodes+" --yes")
-	if expectText(t, said, "All disks fill the new space with zeroes", "The volume has grown"); bytes.Contains([]byte(said), []byte("not zeroed")) {
+	expectText(t, said, "All disks fill the new space with zeroes", "The volume has grown")
+	if bytes.Contains([]byte(said), []byte("not zeroed")) {
 		t.Errorf("the plan warns without a cause:\n%s", said)
 	}
 	for _, n := range c.Nodes {

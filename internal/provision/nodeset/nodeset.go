@@ -68,7 +68,8 @@ func (c *Set) Discover(nodes []*provision.Node) error {
 			return err
 		}
 		twin := c.Find(p.NodeName)
-		if c.All = append(c.All, p); twin != nil {
+		c.All = append(c.All, p)
+		if twin != nil {
 			return fmt.Errorf("%s and %s both call themselves %s (uname -n): name different machines, or give one another name with hostnamectl", twin.Arg.Host, n.Host, p.NodeName)
 		}
 	}

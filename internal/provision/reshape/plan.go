@@ -126,7 +126,8 @@ func (c *Cluster) bringBack() (err error) {
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; n.takesPart() && n.Wanted && !n.Present {
 			isAtStake := !c.HasRecord && c.keepsQuorum(nil)
-			if n.Present = true; isAtStake && !c.keepsQuorum(nil) { // Its disk counts at once, and is no good copy yet.
+			n.Present = true
+			if isAtStake && !c.keepsQuorum(nil) { // Its disk counts at once, and is no good copy yet.
 				err = cmp.Or(err, c.costsQuorum("the return of "+n.Name))
 			}
 		}
@@ -215,7 +216,8 @@ func (c *Cluster) passThrough(n *Node, stage Stage) error {
 		check(nil)
 		n.Good = n.Disk != ""
 	}
-	if check(nil); !keeps {
+	check(nil)
+	if !keeps {
 		return c.costsQuorum("the change of " + n.Name)
 	}
 	return nil

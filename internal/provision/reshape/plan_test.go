@@ -208,7 +208,8 @@ func (w *world) play(stages []Stage, limit int) (isDone bool, err error) {
 	for _, stage := range stages {
 		isInNeed := stage.Change < ReplaceDisk && (w.copies() == 1 || !w.hasQuorum())
 		for _, s := range stage.Steps {
-			if limit--; limit < 0 {
+			limit--
+			if limit < 0 {
 				return false, nil
 			}
 			copies, hadQuorum, lacked := w.copies(), w.hasQuorum(), w.lacksCopy()

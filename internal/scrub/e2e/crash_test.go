@@ -70,7 +70,8 @@ func awaitSaved(t *testing.T, n *native.Node, offsets ...int64) (command string)
 			for _, match := range savedOffset.FindAllStringSubmatch(note, -1) {
 				got = append(got, match[1])
 			}
-			if slices.Sort(got); slices.Equal(got, want) {
+			slices.Sort(got)
+			if slices.Equal(got, want) {
 				t.Log(note)
 				command = note[strings.LastIndex(note, "urbdadm scrub ")+len("urbdadm scrub "):]
 				return nil

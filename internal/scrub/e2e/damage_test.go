@@ -70,7 +70,8 @@ func TestDamageOnAllDisksUnderLoad(t *testing.T) {
 	}
 	isWriting()
 	load.Signal(syscall.SIGTERM)
-	if load.Wait(timeout); !strings.Contains(load.Log(), "err= 0") {
+	load.Wait(timeout)
+	if !strings.Contains(load.Log(), "err= 0") {
 		t.Errorf("fio has met an error:\n%s", load.Log())
 	}
 	a.RunFor(10*timeout, fio(block, "--verify_only=1")...)

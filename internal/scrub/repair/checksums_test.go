@@ -60,7 +60,8 @@ func (c *summed) comparison(ctx context.Context, r compare.Request, data []byte)
 			maps.DeleteFunc(c.checksums[answer.Node], func(at int, _ byte) bool { return at >= from && at < from+int(r.Bytes) })
 		case r.Kind == compare.Forget || answer.IsUnreadable:
 		default:
-			if seen.Copies[i].Check = c.check(answer.Node, r); seen.Copies[i].Check == compare.Fails {
+			seen.Copies[i].Check = c.check(answer.Node, r)
+			if seen.Copies[i].Check == compare.Fails {
 				seen.Copies[i].IsUnreadable, seen.Copies[i].Digest = true, compare.Digest{}
 			}
 		}
@@ -75,7 +76,8 @@ func (c *summed) comparison(ctx context.Context, r compare.Request, data []byte)
 	}
 	for node, disk := range c.data {
 		copy(disk[from:], data)
-		if c.bad[node] = nil; c.checksums[node] != nil {
+		c.bad[node] = nil
+		if c.checksums[node] != nil {
 			c.checksums[node][from] = data[0]
 		}
 	}
@@ -176,7 +178,8 @@ func TestWhatChecksumsDecide(t *testing.T) {
 	} {
 		c := newSummed(slices.Repeat([]bool{true}, len(k.checksums))...)
 		for node, sum := range k.checksums {
-			if copy(c.data[node][someBlock:], bytes.Repeat(k.before[node:node+1], 4096)); sum != none {
+			copy(c.data[node][someBlock:], bytes.Repeat(k.before[node:node+1], 4096))
+			if sum != none {
 				c.checksums[node][someBlock] = sum
 			}
 		}

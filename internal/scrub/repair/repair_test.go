@@ -49,8 +49,11 @@ func (c *copies) comparison(_ context.Context, r compare.Request, data []byte) (
 		answer := compare.Copy{Node: uint8(node), IsUnreadable: slices.ContainsFunc(c.bad[node], isInside)}
 		if answer.IsUnreadable {
 			c.failed, c.givenUp = c.failed+1, c.givenUp|r.Tested&(1<<node)
-		} else if answer.Digest = sha256.Sum256(disk[from:end]); r.Kind == compare.Data {
-			copy(data, disk[from:end])
+		} else {
+			answer.Digest = sha256.Sum256(disk[from:end])
+			if r.Kind == compare.Data {
+				copy(data, disk[from:end])
+			}
 		}
 		seen.Copies = append(seen.Copies, answer)
 	}
@@ -61,7 +64,8 @@ func (c *copies) comparison(_ context.Context, r compare.Request, data []byte) (
 		return compare.Result{Outcome: compare.Changed}, nil
 	}
 	for node, disk := range c.data {
-		if copy(disk[from:end], data); !c.staysBad {
+		copy(disk[from:end], data)
+		if !c.staysBad {
 			c.bad[node] = slices.DeleteFunc(c.bad[node], isInside)
 		}
 	}
@@ -80,7 +84,8 @@ func (c *copies) compare(t *testing.T) []Block {
 // at returns the byte that each disk has at an offset, with 0 for a bad sector.
 func (c *copies) at(offset int) (all []byte) {
 	for node, disk := range c.data {
-		if all = append(all, disk[offset]); slices.Contains(c.bad[node], offset) {
+		all = append(all, disk[offset])
+		if slices.Contains(c.bad[node], offset) {
 			all[node] = 0
 		}
 	}
@@ -111,13 +116,15 @@ func TestWhoWins(t *testing.T) {
 	} {
 		c := newCopies(len(k.before), k.configured)
 		for node, fill := range k.before {
-			if c.data[node][offset] = max(fill, 1); fill == 0 {
+			c.data[node][offset] = max(fill, 1)
+			if fill == 0 {
 				c.bad[node] = []int{offset}
 			}
 		}
 		saved := 0
 		k.policy.Save = func(change Change) error {
-			if saved++; !bytes.Equal(c.at(offset), k.before) || change.Losers[0][0] != 1 || change.Winner[0] != 7 {
+			saved++
+			if !bytes.Equal(c.at(offset), k.before) || change.Losers[0][0] != 1 || change.Winner[0] != 7 {
 				t.Errorf("%v: saved too late, or the wrong data", k.before)
 			}
 			return nil
@@ -171,7 +178,8 @@ func TestAWriteAtAnyMomentIsKept(t *testing.T) {
 		c.data[0][9] = 1
 		b, comparisons := c.compare(t)[0], 0
 		c.before = func(compare.Request) {
-			if comparisons++; comparisons == moment+1 {
+			comparisons++
+			if comparisons == moment+1 {
 				c.data[0][9], c.data[1][9], c.data[2][9] = 9, 9, 9
 			}
 		}

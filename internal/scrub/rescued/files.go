@@ -100,7 +100,8 @@ func makeRoom(dir string) (highest uint64, err error) {
 	var bytes int64
 	for i, r := range resyncsIn(dir) {
 		highest = max(highest, r.id)
-		if bytes += r.bytes; i < keptResyncs && bytes <= keptBytes {
+		bytes += r.bytes
+		if i < keptResyncs && bytes <= keptBytes {
 			continue
 		}
 		for _, path := range r.paths {

@@ -103,7 +103,8 @@ func (s *Saver) take(blocks []scrubbed.Block) (stable chan struct{}) {
 	s.waiting += n
 	if x.stable == nil {
 		x.stable = make(chan struct{})
-		if s.due = append(s.due, x); len(s.due) == 1 {
+		s.due = append(s.due, x)
+		if len(s.due) == 1 {
 			go s.writeAll()
 		}
 	}
@@ -158,7 +159,8 @@ func (s *Saver) warnUntilClosed(failed <-chan error) {
 	for {
 		select {
 		case err, isOpen := <-failed:
-			if why = err; !isOpen {
+			why = err
+			if !isOpen {
 				return
 			}
 		case <-time.After(warnEvery):

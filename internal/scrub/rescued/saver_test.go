@@ -81,7 +81,8 @@ func TestBlocksWaitInMemory(t *testing.T) {
 			}
 			began := time.Now()
 			for i := range 10 {
-				if s.Save(blocks(i, 1, 1)); i == 5 {
+				s.Save(blocks(i, 1, 1))
+				if i == 5 {
 					s.EndResync()
 				}
 			}

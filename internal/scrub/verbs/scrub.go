@@ -103,7 +103,8 @@ func (c command) scrub() int {
 			c.Report(fmt.Errorf("%s: %w", resources[i].Name, err))
 			code = exitNotFinished
 		}
-		if worst = max(worst, code); ctx.Err() != nil {
+		worst = max(worst, code)
+		if ctx.Err() != nil {
 			return exitNotFinished
 		}
 	}
@@ -413,7 +414,8 @@ func (c *scrubCall) follow(ctx context.Context, isOneOff bool) (s *control.Scrub
 	defer bar.line.Set("")
 	for poll, seenRunning := scrubFirstPoll, time.Now(); ; poll = min(poll*5/4, scrubLongestPoll) {
 		all, err := c.ask(nil)
-		if s = all.Latest; isOneOff {
+		s = all.Latest
+		if isOneOff {
 			s = all.OneOff
 		}
 		if s != nil && s.State == control.ScrubRunning {

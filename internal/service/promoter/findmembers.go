@@ -157,7 +157,8 @@ func readUnit(ctx context.Context, conn *systemd.Conn, resource string, s *servi
 	if p, err = conn.GetUnitPropertiesContext(ctx, u.Name); err != nil {
 		return err
 	}
-	if u.IsLoaded = p.text("LoadState") == "loaded"; !u.IsLoaded {
+	u.IsLoaded = p.text("LoadState") == "loaded"
+	if !u.IsLoaded {
 		return nil
 	}
 	u.Name = p.text("Id")
@@ -177,7 +178,8 @@ func readUnit(ctx context.Context, conn *systemd.Conn, resource string, s *servi
 		p, err = conn.GetUnitTypePropertiesContext(ctx, u.Name, "Service")
 		u.IsOneshot, u.IsOnBus = p.text("Type") == "oneshot" && p["RemainAfterExit"] != true, p.text("Type") == "dbus"
 	case ".socket":
-		if p, err = conn.GetUnitTypePropertiesContext(ctx, u.Name, "Socket"); p["Accept"] == true {
+		p, err = conn.GetUnitTypePropertiesContext(ctx, u.Name, "Socket")
+		if p["Accept"] == true {
 			u.Accepts, u.Triggers = true, nil // Those are the instances of the moment.
 		}
 	}

@@ -187,7 +187,8 @@ func (p *promoter) step() time.Duration {
 // readService takes up changes of the service's file. While the service is here its parts stay those that were started.
 func (p *promoter) readService() {
 	s, err := servicefile.Read(p.resource)
-	switch p.fileErr = err; {
+	p.fileErr = err
+	switch {
 	case err != nil:
 	case s == nil:
 		p.service = p.service.InMode(servicefile.Stopped)

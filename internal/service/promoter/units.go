@@ -71,7 +71,8 @@ func StopMembers(ctx context.Context, set *members.Set) error {
 		return err
 	}
 	failed := systemd.Stop(ctx, alive...)
-	if alive, err = Alive(ctx, set); len(alive) > 0 {
+	alive, err = Alive(ctx, set)
+	if len(alive) > 0 {
 		return fmt.Errorf("%s has not stopped: %v", strings.Join(alive, ", "), failed)
 	}
 	if err != nil {

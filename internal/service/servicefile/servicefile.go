@@ -55,7 +55,8 @@ func Read(resource string) (*Service, error) {
 	s, err := read[Service](serviceFile, Path(resource))
 	if s != nil {
 		mode, isMarked := strings.CutSuffix(string(s.Mode), checkMark)
-		if s.Mode = Mode(mode); isMarked && s.CheckCommand == "" {
+		s.Mode = Mode(mode)
+		if isMarked && s.CheckCommand == "" {
 			return nil, serviceFile.Refuse(Path(resource), errors.New("its mode speaks of a check, and it has none: add the key \"check\", or shorten the mode"))
 		}
 		if err := s.Check(); err != nil {

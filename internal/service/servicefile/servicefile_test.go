@@ -60,7 +60,8 @@ func TestCheck(t *testing.T) {
 		func(s *Service) { s.Units = make([]string, MaxParts+1) },
 	} {
 		s := example()
-		if spoil(s); s.Check() == nil {
+		spoil(s)
+		if s.Check() == nil {
 			t.Errorf("case %d is accepted: %+v", i, s)
 		}
 	}

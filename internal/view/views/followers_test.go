@@ -27,7 +27,8 @@ func TestChangesAreExactOrUnknown(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"write": func(t *rapid.T) {
 				i := rapid.Int64Range(0, testBlocks-1).Draw(t, "block")
-				if writtenAfter[i] = views; recent != nil {
+				writtenAfter[i] = views
+				if recent != nil {
 					recent.Add(i*4096, 4096)
 				}
 			},

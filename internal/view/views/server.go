@@ -200,7 +200,8 @@ func (o *Opened) send(out *bufio.Writer, syncs <-chan pendingChecksums) error {
 		case <-rest.C:
 			next = o.View.Old()
 		case awaited = <-questions:
-			if questions = nil; awaited == nil {
+			questions = nil
+			if awaited == nil {
 				return nil
 			}
 		case checksums = <-awaited: // A block that has no sum here because it was written has been queued by now.
@@ -251,7 +252,8 @@ func (o *Opened) sendOld(out *bufio.Writer, old engine.OldBlocks) error {
 		_ = f.Write(out)
 		_, _ = out.Write(data)
 		sent = append(sent, old)
-		if unfreed += len(old.Data); left == 0 || unfreed >= freeEvery {
+		unfreed += len(old.Data)
+		if left == 0 || unfreed >= freeEvery {
 			o.View.Free(sent)
 			sent, unfreed = nil, 0
 		}

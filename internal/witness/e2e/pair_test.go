@@ -58,7 +58,8 @@ func TestLifeOfAPair(t *testing.T) {
 	p.alpha.Kill()
 	promote(t, p.beta)
 	got := make([]byte, 4096)
-	if p.onBlock(1, 1, native.Read, got); !bytes.Equal(got, blockOf("answered")) {
+	p.onBlock(1, 1, native.Read, got)
+	if !bytes.Equal(got, blockOf("answered")) {
 		t.Fatalf("beta reads %q", got[:16])
 	}
 	p.beta.Run("urbdadm", "secondary", r0)

@@ -189,7 +189,8 @@ func (d *dialer) connect(ctx context.Context) (first net.Conn, err error) {
 	var all sync.WaitGroup
 	for i, address := range addresses {
 		all.Go(func() {
-			if conns[i], errs[i] = d.connectTo(ctx, net.JoinHostPort(address.String(), port)); errs[i] == nil {
+			conns[i], errs[i] = d.connectTo(ctx, net.JoinHostPort(address.String(), port))
+			if errs[i] == nil {
 				cancel()
 			}
 		})

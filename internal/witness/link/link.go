@@ -151,7 +151,8 @@ func (l *Link) receive() {
 		if err != nil {
 			break
 		}
-		if room = body; c != Message {
+		room = body
+		if c != Message {
 			_, _ = l.streams[c].Write(body) // It fails when the owner has gone, which forward notices.
 		} else if status := new(Status); jsonform.Unmarshal(body, status) == nil {
 			l.status.Store(status)

@@ -66,7 +66,8 @@ func (s *Set) Run(offset, end int64) (isIn bool, until int64) {
 		if isIn {
 			word = ^word
 		}
-		if word >>= i & 63; word != 0 {
+		word >>= i & 63
+		if word != 0 {
 			return isIn, min((i+int64(bits.TrailingZeros64(word)))<<s.shift, end)
 		}
 	}

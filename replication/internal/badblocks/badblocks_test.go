@@ -76,10 +76,12 @@ func TestSlowFailureIsRememberedUntilItsRangeIsRead(t *testing.T) {
 	if !l.WouldFailSlowly(span(0, 2048)) || l.WouldFailSlowly(span(0, 8)) || !l.MayFailSlowly(span(0, 8)) {
 		t.Error("only a range that has the whole failed read is known to fail")
 	}
-	if l.Read(span(0, 120)); l.WouldFailSlowly(span(120, 128)) {
+	l.Read(span(0, 120))
+	if l.WouldFailSlowly(span(120, 128)) {
 		t.Error("the last block counts as unreadable, although no read of it has failed")
 	}
-	if l.Read(span(120, 128)); l.WouldFailSlowly(span(0, 2048)) {
+	l.Read(span(120, 128))
+	if l.WouldFailSlowly(span(0, 2048)) {
 		t.Error("the range was read, and still counts as unreadable")
 	}
 }
@@ -88,7 +90,8 @@ func TestTheCorruptionOfAnExtentIsOnePlace(t *testing.T) {
 	var l List
 	l.Fail(span(1<<30, 1<<30+8), 1)
 	for at := unit.Sector(0); at < unit.Extent(3).Sector(); at += 8 {
-		if l.Mismatch(span(at, at+8), 1); at%16 == 0 {
+		l.Mismatch(span(at, at+8), 1)
+		if at%16 == 0 {
 			l.Read(span(at, at+8))
 		}
 	}

@@ -84,7 +84,8 @@ func (m *Marks) Find(index int, b Bitmap, bits unit.Bit, mayBeOfSecondary bool) 
 	if m.slots == nil {
 		m.slots = map[int]*slot{}
 	}
-	if m.slots[index] = s; len(s.runs) == 0 {
+	m.slots[index] = s
+	if len(s.runs) == 0 {
 		delete(m.slots, index)
 	}
 }

@@ -62,7 +62,8 @@ func TestWhichExtentsAreCrashDirty(t *testing.T) {
 	if found(md.Consistent, b).Any(0) {
 		t.Error("a disk has guesses without a crash")
 	}
-	if m.Forget(0); m.Any(0) {
+	m.Forget(0)
+	if m.Any(0) {
 		t.Error("the guesses are not forgotten")
 	}
 }
@@ -74,12 +75,14 @@ func TestPeersBitmapCountsUntilOursIsShared(t *testing.T) {
 	shared := found(crashed, b)
 	shared.Share()
 	for name, m := range map[string]*Marks{"sent": shared, "attached before": found(md.CrashedPrimary|md.Consistent, b), "a target before": found(md.PrimaryInd, b)} {
-		if m.MarkedByPeer(0, 0, extentBits); !m.Has(0, 7, 8) {
+		m.MarkedByPeer(0, 0, extentBits)
+		if !m.Has(0, 7, 8) {
 			t.Errorf("%s: the peer's bitmap has ended a guess", name)
 		}
 	}
 	m := found(crashed, b)
-	if m.MarkedByPeer(0, 7, 8); m.Has(0, 7, 8) || !m.Has(0, 7, 9) {
+	m.MarkedByPeer(0, 7, 8)
+	if m.Has(0, 7, 8) || !m.Has(0, 7, 9) {
 		t.Error("the first bitmap of the survivor does not end just its own block")
 	}
 }
@@ -125,7 +128,8 @@ func TestBitsWithoutAGenerationOutlastTheFlagsOfACrash(t *testing.T) {
 	b.set(0, extentBits, true)
 	for flags, want := range map[md.Flags]bool{md.Consistent: true, 0: false} { // A target has no generation for its bits either.
 		m := AtAttach(flags)
-		if m.Find(0, b, unit.Bit(len(b)), true); m.Has(0, 5, 6) != want {
+		m.Find(0, b, unit.Bit(len(b)), true)
+		if m.Has(0, 5, 6) != want {
 			t.Errorf("with the flags %v the block is a guess: %v", flags, !want)
 		}
 	}

@@ -64,7 +64,8 @@ func (p *Divergence) End() { *p = Divergence{} }
 
 // Join notes that some nodes are in sync with the disk again, or have no disk.
 func (p *Divergence) Join(those nodes.Set) {
-	if p.apart &^= those; p.apart == 0 {
+	p.apart &^= those
+	if p.apart == 0 {
 		p.End()
 	}
 }
@@ -82,7 +83,8 @@ func (p *Divergence) Change(first, end unit.Bit) {
 			return
 		}
 		if w == nil {
-			if w = new([extentBits / 64]uint64); p.changed == nil {
+			w = new([extentBits / 64]uint64)
+			if p.changed == nil {
 				p.changed = map[unit.Bit]*[extentBits / 64]uint64{}
 			}
 			p.changed[extent] = w

@@ -37,13 +37,16 @@ func TestAChangeIsNeverForgotten(t *testing.T) {
 	var p Divergence
 	p.Begin(bob, Moment{Generation: 7})
 	p.Change(3, 4)
-	if p.Begin(alice, Moment{Generation: 7}); p.IsUnchanged(bob, 3) || !p.IsUnchanged(bob, 4) {
+	p.Begin(alice, Moment{Generation: 7})
+	if p.IsUnchanged(bob, 3) || !p.IsUnchanged(bob, 4) {
 		t.Error("a second divergence in the same generation has replaced the first")
 	}
-	if p.Begin(alice, Moment{Generation: 8}); p.IsUnchanged(bob, 3) || !p.IsUnchanged(alice, 3) {
+	p.Begin(alice, Moment{Generation: 8})
+	if p.IsUnchanged(bob, 3) || !p.IsUnchanged(alice, 3) {
 		t.Error("a divergence in another generation speaks for the earlier one")
 	}
-	if p.Change(0, (maxExtents+1)*extentBits); p.IsKnown() {
+	p.Change(0, (maxExtents+1)*extentBits)
+	if p.IsKnown() {
 		t.Error("a divergence outlasts more changes than it can remember")
 	}
 }

@@ -50,7 +50,8 @@ func (o *own) Remove(peer int) {
 	if !o.peers.Has(peer) {
 		return
 	}
-	if o.peers &^= nodes.Of(peer); o.peers == 0 {
+	o.peers &^= nodes.Of(peer)
+	if o.peers == 0 {
 		o.first = o.bitmaps[peer]
 	}
 	o.bitmaps[peer] = 0

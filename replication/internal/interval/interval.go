@@ -76,7 +76,8 @@ func (t *Set) Add(from, end unit.Sector, kind Kind, owner uint32) int32 {
 	v := &t.all[h]
 	v.from, v.end, v.kind, v.owner, v.stamp, v.used = from, end, kind, owner, t.stamp, true
 	first, n := regionsOf(from, end)
-	if v.big = n > maxRegions; v.big {
+	v.big = n > maxRegions
+	if v.big {
 		t.big = append(t.big, h)
 		return h
 	}

@@ -29,7 +29,8 @@ func TestRules(t *testing.T) {
 			t.Fatalf("data of its own are overwritten:\n%v\n%v", a, b)
 		}
 		if ShouldResync(&a, &b, uuid9.Same) {
-			if gives++; ShouldResync(&b, &a, uuid9.Same) || HaveEqualData(&a, &b) || !a.Is(Durable) || b.Writers&^a.Writers != 0 {
+			gives++
+			if ShouldResync(&b, &a, uuid9.Same) || HaveEqualData(&a, &b) || !a.Is(Durable) || b.Writers&^a.Writers != 0 {
 				t.Fatalf("a resync that is needless, or can't end:\n%v\n%v", a, b)
 			}
 		}
@@ -37,7 +38,8 @@ func TestRules(t *testing.T) {
 			t.Fatalf("nothing tells the target when it has the writes of both:\n%v\n%v", a, b)
 		}
 		if MayClearBits(&a, &b, a.Stamp.At) {
-			if forgets++; !b.IsConsistent() || b.Stamp.Line != a.Stamp.Line || b.Stamp.At < a.Stamp.At {
+			forgets++
+			if !b.IsConsistent() || b.Stamp.Line != a.Stamp.Line || b.Stamp.At < a.Stamp.At {
 				t.Fatalf("bits go toward a disk that lacks writes:\n%v\n%v", a, b)
 			}
 		}

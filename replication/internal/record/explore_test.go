@@ -68,7 +68,8 @@ func (s *search) explore(without rule) (states int, found *finding) {
 		frontier[0], frontier = nil, frontier[1:]
 		w.successors(func(by step, do func(*world)) {
 			*scratch, last = *w, by
-			if do(scratch); scratch.terms() > first.terms()+moreTerms {
+			do(scratch)
+			if scratch.terms() > first.terms()+moreTerms {
 				return
 			}
 			// Padding may make two equal worlds differ, which only costs time.

@@ -43,7 +43,8 @@ const backoffAfterLoss = 50e6
 
 // loseTerm gives up a term because there is a higher one (rule PreVote).
 func (n *Node) loseTerm(now int64) {
-	if n.dropClaim(); !n.owner.serves {
+	n.dropClaim()
+	if !n.owner.serves {
 		n.owner.backoffUntil = now + backoffAfterLoss*int64(1+n.self)
 	}
 }
@@ -99,7 +100,8 @@ func (n *Node) followWish(f *Facts) {
 			n.resign()
 		}
 	case f.Wish == StayPrimary && !n.Replaced():
-		if o.serves = true; !n.InForce() && !n.mayFound(f) {
+		o.serves = true
+		if !n.InForce() && !n.mayFound(f) {
 			n.dropClaim()
 		}
 	case f.Wish == BecomePrimary && n.InForce() && n.hosts() == 0:

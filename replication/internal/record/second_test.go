@@ -45,11 +45,13 @@ func TestPartnerInTheHandshake(t *testing.T) {
 		rules, facts := &w.nodes[self].rules, w.facts(self)
 		members := facts.Members
 		facts.Members &^= nodes.Of(partner)
-		if rules.Step(&facts); rules.Elected() {
+		rules.Step(&facts)
+		if rules.Elected() {
 			t.Errorf("node %d may write without its partner", self)
 		}
 		facts.Members = members
-		if rules.Step(&facts); !rules.Elected() {
+		rules.Step(&facts)
+		if !rules.Elected() {
 			t.Errorf("node %d may not write beside its partner", self)
 		}
 	}

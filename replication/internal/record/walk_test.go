@@ -32,17 +32,20 @@ func (w *world) walk(dice *rand.Rand) (steps []string, broken violation) {
 			if weights[s] == 0 {
 				weights[s] = drawWeight(s, dice)
 			}
-			if sum += weights[s]; dice.Float64()*sum < weights[s] {
+			sum += weights[s]
+			if dice.Float64()*sum < weights[s] {
 				chosen, act = s, do
 			}
 		})
 		before := *w
 		steps = append(steps, chosen.String())
-		if act(w); *w == before {
+		act(w)
+		if *w == before {
 			steps = steps[:len(steps)-1]
 			continue
 		}
-		if w.checkReads(); len(steps)%3 == 0 { // This check takes most of the time.
+		w.checkReads()
+		if len(steps)%3 == 0 { // This check takes most of the time.
 			w.checkProgress()
 		}
 	}

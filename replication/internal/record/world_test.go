@@ -137,7 +137,8 @@ func (w *world) settle(i int) {
 	m := &w.nodes[i]
 	for {
 		before, f := m.rules, w.facts(i)
-		if m.rules.Step(&f); m.rules == before {
+		m.rules.Step(&f)
+		if m.rules == before {
 			break
 		}
 	}
@@ -195,7 +196,8 @@ func (w *world) restart(i int, resumes bool) {
 	m := &w.nodes[i]
 	without, wasOneOfTwo := m.rules.without, m.rules.Newest().Pairing != Alone || m.resumes
 	*m = machine{stored: m.stored, counters: m.counters, gen: m.gen, data: m.data, wish: m.wish, shown: m.shown}
-	if m.dirty = true; resumes && m.gen != 0 {
+	m.dirty = true
+	if resumes && m.gen != 0 {
 		m.shown, m.followers = m.gen, nodes.Of(i)
 		m.resumes = wasOneOfTwo
 	} else {
@@ -204,7 +206,8 @@ func (w *world) restart(i int, resumes bool) {
 	}
 	m.rules = Start(i, m.stored, uint64(100+i+int(w.left.lostVotes)*size), 0)
 	m.rules.LoadCounters(&m.counters)
-	if m.rules.without = without; without == ruleRestartDelay {
+	m.rules.without = without
+	if without == ruleRestartDelay {
 		m.rules.lease.toOwner.until = 0
 	}
 	w.settle(i)

@@ -138,7 +138,8 @@ func (s *State) sanitizeAlone(v *Volume) {
 			return
 		}
 	}
-	if v.Move(v.Alone); v.Alone == state.Failed {
+	v.Move(v.Alone)
+	if v.Alone == state.Failed {
 		return // The disk becomes Diskless once its meta-data I/O has ended.
 	}
 	for i := range v.Peers {

@@ -119,7 +119,8 @@ func (p *PeerDevice) Move(to state.Repl) {
 
 // PauseIf adds a reason for a pause if on is true, and removes it otherwise.
 func (p *PeerDevice) PauseIf(on bool, why Pause) {
-	if p.Pause &^= why; on {
+	p.Pause &^= why
+	if on {
 		p.Pause |= why
 	}
 }

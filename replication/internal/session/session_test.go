@@ -68,7 +68,8 @@ func TestFurtherPingDoesNotPutOffTheTimeOut(t *testing.T) {
 	if s.AnswerDue(options, false) != start+options.Timeout || s.AnswerDue(options, true) != start+SilenceOfDeadPeer {
 		t.Errorf("the answer is due at %d, or at %d under vigilance", s.AnswerDue(options, false), s.AnswerDue(options, true))
 	}
-	if s.HeardOnControl(start + second/5*2); s.AnswerDue(options, false) != 0 {
+	s.HeardOnControl(start + second/5*2)
+	if s.AnswerDue(options, false) != 0 {
 		t.Error("the time-out outlasts a packet on the control stream")
 	}
 }
@@ -78,7 +79,8 @@ func TestFurtherPingDoesNotPutOffTheTimeOut(t *testing.T) {
 func TestEndsPingAtDifferentTimes(t *testing.T) {
 	leeway := func(resolves, follows bool) int64 {
 		s, p := Begin(start), options
-		if p.Resolves = resolves; follows {
+		p.Resolves = resolves
+		if follows {
 			s.Pinged()
 		}
 		return s.PingDue(p) - start - p.Interval
@@ -99,7 +101,8 @@ func TestIndispensablePeerIsSparedForOneSilence(t *testing.T) {
 	}
 	s.Spare()
 	wasSpared := s.IsSpared()
-	if s.HeardOnData(start + 1); !wasSpared || s.IsSpared() {
+	s.HeardOnData(start + 1)
+	if !wasSpared || s.IsSpared() {
 		t.Errorf("the peer is spared before its next packet: %v, and after it: %v", wasSpared, s.IsSpared())
 	}
 }

@@ -75,7 +75,8 @@ func TestTransactionFlushesOnlyWhatItForgets(t *testing.T) {
 		c.before(r)
 		r.run()
 		r.bare = 0
-		if write(r, 200); (r.bare == 0) != c.flushes {
+		write(r, 200)
+		if (r.bare == 0) != c.flushes {
 			t.Errorf("after %s: a flush is %v, want %v", name, r.bare == 0, c.flushes)
 		}
 	}

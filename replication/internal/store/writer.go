@@ -364,7 +364,8 @@ func (s *Store) advance(dev Device) *Todo {
 func (s *Store) nextPhase(dev Device) {
 	switch q := &s.queue; {
 	case q.phase == evictedPages:
-		if s.writeEvicted(dev); q.left == 0 {
+		s.writeEvicted(dev)
+		if q.left == 0 {
 			q.phase = logBlock
 			s.writeLogBlock(dev)
 		}

@@ -42,7 +42,8 @@ func (v *Verify) Recheck(r Span) {
 func (v *Verify) nextRecheck() Span {
 	d := &v.toRecheck[0]
 	r := Span{d.From, min(d.From+unit.SectorsPerBit, d.End)}
-	if d.From = r.End; d.From == d.End {
+	d.From = r.End
+	if d.From == d.End {
 		v.toRecheck = v.toRecheck[1:]
 	}
 	return r

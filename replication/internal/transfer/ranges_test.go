@@ -28,7 +28,8 @@ func TestNextVerifyBeginsAtARangeToRecheck(t *testing.T) {
 		t.Fatalf("after a doubt of %v it asks for %v", second, one)
 	}
 	v.Done(one)
-	if v.End(unit.BitOf(rangesSize), rangesSize); v.NextStart() != one.End {
+	v.End(unit.BitOf(rangesSize), rangesSize)
+	if v.NextStart() != one.End {
 		t.Errorf("the next verify begins at %d, and sector %d was not compared", v.NextStart(), one.End)
 	}
 }

@@ -23,7 +23,8 @@ func TestVotesThatComeLater(t *testing.T) {
 		}
 		b.Decide(c.second)
 		a.Receive(1, 1, b.Out[0].Message)
-		if a.Out = a.Out[1:]; len(a.Out) != 0 {
+		a.Out = a.Out[1:]
+		if len(a.Out) != 0 {
 			t.Fatalf("an end before the vote: %+v", a.Out)
 		}
 		a.Decide(c.first)
@@ -56,7 +57,8 @@ func TestParentLost(t *testing.T) {
 		if !n.Busy() {
 			t.Fatal("a request was not accepted")
 		}
-		if n.Lost(2, 0); n.Busy() || n.Next() != 0 {
+		n.Lost(2, 0)
+		if n.Busy() || n.Next() != 0 {
 			t.Fatal("a transaction goes on without its initiator")
 		}
 		n.Neighbours = nodes.Of(0)

@@ -162,7 +162,8 @@ func (n *Node) accept(now int64, from int, m Message) {
 		}
 	}
 	n.running = t
-	if t.result = n.Try(&m); t.result.Kind == Retry {
+	t.result = n.Try(&m)
+	if t.result.Kind == Retry {
 		n.report()
 		return
 	}
@@ -343,7 +344,8 @@ func (n *Node) Lost(now int64, node int) {
 	if t.Initiator == n.Self && t.Change.Link == Connects && t.Change.Target == node {
 		t.result.worse(Retry) // The target's yes is not valid for its next connection.
 	}
-	if t.parents &^= nodes.Of(node); t.parents == 0 && t.Initiator != n.Self {
+	t.parents &^= nodes.Of(node)
+	if t.parents == 0 && t.Initiator != n.Self {
 		n.drop(Retry) // No node is left that could tell us how the transaction ends.
 	} else if t.waits.Has(node) {
 		n.answer(node, Message{Kind: Retry, ID: t.ID})

@@ -111,7 +111,8 @@ func (w *net) step() bool {
 		soon(p.at)
 	}
 	for _, m := range w.nodes {
-		if soon(m.Next()); !m.dead && m.wants > 0 && !m.Busy() {
+		soon(m.Next())
+		if !m.dead && m.wants > 0 && !m.Busy() {
 			soon(max(m.at, w.now+1))
 		}
 	}

@@ -33,7 +33,8 @@ func (f Flags) has(x Flags) bool { return f&x != 0 }
 func (t *Table) Announce(f Flags) *Ancestry {
 	s := &Ancestry{Current: t.Current, History: t.History, Flags: f}
 	for n, p := range t.Peers {
-		if s.Bitmaps[n] = p.Bitmap; n == t.Self || p.Slot < 0 && p.Bitmap == 0 {
+		s.Bitmaps[n] = p.Bitmap
+		if n == t.Self || p.Slot < 0 && p.Bitmap == 0 {
 			s.Bitmaps[n] = Unknown
 		}
 	}
@@ -55,7 +56,8 @@ func (t *Table) Hear(peer int, s *Ancestry) (clear nodes.Set, copies []Copy) {
 			continue
 		}
 		if equal {
-			if t.setBitmap(n, 0, 0); n != peer && t.Peers[n].Slot >= 0 {
+			t.setBitmap(n, 0, 0)
+			if n != peer && t.Peers[n].Slot >= 0 {
 				clear |= 1 << n
 			}
 			continue

@@ -49,7 +49,8 @@ func (t *Table) rotate(c *Cluster, weak nodes.Set, draw func() uint64) (behind n
 		for slot < 0 || taken.Has(slot) {
 			slot++
 		}
-		if taken |= 1 << slot; slot >= Nodes {
+		taken |= 1 << slot
+		if slot >= Nodes {
 			break
 		}
 		t.Peers[n].Bitmap, t.Peers[n].Dagtag = since, c.Dagtag

@@ -151,7 +151,8 @@ func (t *Table) Inherit(source *Ancestry) {
 		if p.Slot < 0 && source.Covers(p.Bitmap) {
 			continue // This is the UUID of day 0, which both nodes share.
 		}
-		if t.Peers[n].Bitmap, t.Peers[n].Dagtag = 0, 0; n != t.Self && t.Peers[n].Slot >= 0 {
+		t.Peers[n].Bitmap, t.Peers[n].Dagtag = 0, 0
+		if n != t.Self && t.Peers[n].Slot >= 0 {
 			t.Peers[n].Bitmap = source.Toward(n).Bitmap
 		}
 	}

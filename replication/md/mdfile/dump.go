@@ -191,7 +191,8 @@ type wordPrinter struct {
 
 func (p *wordPrinter) add(v uint64) {
 	p.line[p.n] = v
-	if p.n++; p.n < len(p.line) {
+	p.n++
+	if p.n < len(p.line) {
 		return
 	}
 	if l := p.line; l[0] == l[1] && l[1] == l[2] && l[2] == l[3] && (v == 0 || v == ^uint64(0)) {

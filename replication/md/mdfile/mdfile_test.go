@@ -23,7 +23,8 @@ type brittle struct {
 var errBroken = errors.New("the power went out")
 
 func (b *brittle) WriteAt(p []byte, off int64) (int, error) {
-	if b.writes--; b.writes < 0 {
+	b.writes--
+	if b.writes < 0 {
 		return 0, errBroken
 	}
 	return b.Image.WriteAt(p, off)

@@ -100,7 +100,8 @@ func (c slotCase) check(t *testing.T, disk *mdtest.Image, f, was *File, bits *bi
 	t.Helper()
 	want := was.Super
 	want.MaxPeers = f.Super.MaxPeers
-	if want.SetLayout(f.Layout); f.Super != want {
+	want.SetLayout(f.Layout)
+	if f.Super != want {
 		t.Fatalf("the superblock is\n%+v, want\n%+v", f.Super, want)
 	}
 	if _, err := f.ReplayAL(); err != nil {
@@ -133,7 +134,8 @@ type cutting struct {
 }
 
 func (d *cutting) step() error {
-	if d.steps--; d.steps >= 0 {
+	d.steps--
+	if d.steps >= 0 {
 		return nil
 	}
 	for ; len(d.undo) > 0; d.undo = d.undo[:len(d.undo)-1] {

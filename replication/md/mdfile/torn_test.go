@@ -34,7 +34,8 @@ func (d *torn) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (d *torn) Sync() error {
-	if d.syncs--; d.syncs > 0 {
+	d.syncs--
+	if d.syncs > 0 {
 		d.fresh = d.fresh[:0]
 		return nil
 	}

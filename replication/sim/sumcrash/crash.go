@@ -102,7 +102,8 @@ func (l *life) stop() {
 	for range 5 {
 		l.startAny()
 	}
-	if l.drain(); !l.memory.isStillSpoilt() {
+	l.drain()
+	if !l.memory.isStillSpoilt() {
 		failf("the Guard has used its memory after its stop")
 	}
 }
@@ -126,7 +127,8 @@ func (l *life) damageSums() {
 		if l.disk.blocks[from/blockBytes+i] == nil {
 			continue
 		}
-		if l.disk.read(from+i*blockBytes, l.buffer[:], false); from == to {
+		l.disk.read(from+i*blockBytes, l.buffer[:], false)
+		if from == to {
 			l.flipUsedByte(l.buffer[:])
 		}
 		l.overwrite(to+i*blockBytes, l.buffer[:])
@@ -286,7 +288,8 @@ func (l *life) discardUnusedRegion() {
 			l.drain()
 			writes := l.areaWrites
 			l.ask(checksum.Request{Kind: checksum.Discard, Off: first*blockBytes + sectorBytes, Bytes: checksum.RegionBytes - blockBytes})
-			if l.pass(mostUnstored); l.areaWrites != writes {
+			l.pass(mostUnstored)
+			if l.areaWrites != writes {
 				failf("a discard of the region of block %d, which has no index, takes room in the area", first)
 			}
 			return
@@ -298,7 +301,8 @@ func (l *life) discardUnusedRegion() {
 func (l *life) auditBackfill() {
 	if !l.ask(checksum.Request{Kind: checksum.Survey}).Lacks {
 		l.wasToldOfBackfill = false
-		if l.ask(checksum.Request{Kind: checksum.Forget, Bytes: blockBytes}); !l.wasToldOfBackfill || l.guard.Stats().Lacking == 0 {
+		l.ask(checksum.Request{Kind: checksum.Forget, Bytes: blockBytes})
+		if !l.wasToldOfBackfill || l.guard.Stats().Lacking == 0 {
 			failf("a block lacks its sum, and nobody hears of that")
 		}
 	}

@@ -197,7 +197,8 @@ func (l *life) mayDropCache(f *flight) {
 	l.disk.dropCache()
 	f.hasDropped = true
 	for _, other := range l.flying {
-		if other.isDoomed = true; l.isSecondRead(other) { // The peers' copies follow the truth, which has just changed.
+		other.isDoomed = true
+		if l.isSecondRead(other) { // The peers' copies follow the truth, which has just changed.
 			l.noteSecondRead(other)
 		}
 	}
@@ -208,7 +209,8 @@ func (l *life) mayDropCache(f *flight) {
 
 func (l *life) report(f *flight) {
 	l.tracef("  report %s", l.describe(f))
-	if l.excuseError(f); f.IsOwn && f.Off == l.plan.LabelAt() && f.errno == 0 {
+	l.excuseError(f)
+	if f.IsOwn && f.Off == l.plan.LabelAt() && f.errno == 0 {
 		l.mayLabelBeOld = false
 	}
 	l.flying = slices.DeleteFunc(l.flying, func(other *flight) bool { return other == f })

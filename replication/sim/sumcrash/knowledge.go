@@ -55,7 +55,8 @@ func (l *life) forgetAll(blocks []uint64) {
 // entry too, because only the index has a page in which all blocks are zero.
 func (l *life) doubt(blocks []uint64) {
 	for _, n := range blocks {
-		if l.mayBeHinted[n/pageBlocks] = true; !l.known[n].isStored || l.disk.block(n).isZero(false) {
+		l.mayBeHinted[n/pageBlocks] = true
+		if !l.known[n].isStored || l.disk.block(n).isZero(false) {
 			l.forget(n)
 		}
 		for _, r := range l.requests {
@@ -126,7 +127,8 @@ func (l *life) excuseError(f *flight) {
 	l.hadErrors = true
 	l.errors++
 	if f.Kind == checksum.Flush || f.FUA && f.errno != errNoSpace {
-		if l.doubtOpenRegions(); f.IsOwn {
+		l.doubtOpenRegions()
+		if f.IsOwn {
 			l.untoldFlushes++
 		}
 	}

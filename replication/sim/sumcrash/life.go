@@ -151,7 +151,8 @@ func (l *life) run() {
 		}
 		l.tick()
 	}
-	if l.isLoaded = false; l.chance(0.3) {
+	l.isLoaded = false
+	if l.chance(0.3) {
 		l.pause()
 	}
 }
@@ -208,7 +209,8 @@ func (l *life) tick() {
 // drain lets all requests and all I/O end.
 func (l *life) drain() {
 	for steps := 0; l.hasWork(); steps++ {
-		if l.work(); steps > 1e6 {
+		l.work()
+		if steps > 1e6 {
 			failf("the Guard's I/O does not end")
 		}
 	}
@@ -224,7 +226,8 @@ func (l *life) settle() {
 // pause lets the requests end, and has all sums stored: by Settle as before a detach, or by the time alone.
 func (l *life) pause() {
 	wasLoaded, faults := l.isLoaded, l.faults
-	if l.isLoaded = false; l.chance(0.8) {
+	l.isLoaded = false
+	if l.chance(0.8) {
 		l.faults = faultsOf(faults.corruption, faults.atOnce)
 	}
 	isOpening := func(f *flight) bool { return f.IsOwn && f.FUA } // An opening outlasts a request that has failed.

@@ -77,7 +77,8 @@ func (l *life) editMeta(edit func(*mdfile.File)) {
 // readPlan makes the plan as an attach does. Only a life that has given a cause may get a new epoch.
 func (l *life) readPlan() {
 	plan, err := l.openMeta().PlanChecksums(l.dice.Uint64())
-	switch check("plan the checksums", err); {
+	check("plan the checksums", err)
+	switch {
 	case plan == nil:
 		failf("the disk has the room for checksums, and goes without")
 	case plan.IsNew && !l.mayLoseEpoch:
@@ -95,7 +96,8 @@ func (l *life) letOthersWrite() {
 	l.tracef("another program writes")
 	hasLabel, takesArea := !l.mayLoseEpoch, l.chance(0.3) && !l.isHuge()
 	l.editMeta(func(f *mdfile.File) {
-		if f.Super.ChecksumEpoch = md.NoChecksumEpoch; takesArea {
+		f.Super.ChecksumEpoch = md.NoChecksumEpoch
+		if takesArea {
 			f.Super.EffectiveSize = f.Layout.MaxData
 		}
 	})
@@ -105,7 +107,8 @@ func (l *life) letOthersWrite() {
 			l.overwrite(n*blockBytes, l.newValue())
 		}
 	}
-	if l.mayLoseEpoch = true; takesArea {
+	l.mayLoseEpoch = true
+	if takesArea {
 		if plan, err := l.openMeta().PlanChecksums(l.dice.Uint64()); plan != nil || err != nil {
 			failf("the volume has grown over the checksums, and the disk keeps them: %+v, %v", plan, err)
 		}

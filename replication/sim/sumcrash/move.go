@@ -38,10 +38,12 @@ func (l *life) move() {
 	l.settling++
 	l.guard.Move(to, func(errno int32) {
 		l.tracef("end of the move: errno %d", errno)
-		if l.settling--; errno == checksum.ErrnoStopped {
+		l.settling--
+		if errno == checksum.ErrnoStopped {
 			return
 		}
-		if l.plan.Area, l.movingTo = to.Area, nil; errno == 0 {
+		l.plan.Area, l.movingTo = to.Area, nil
+		if errno == 0 {
 			l.Cover["a move under load"]++
 			l.storeEpoch(md.ChecksumEpoch(to.Epoch))
 		}

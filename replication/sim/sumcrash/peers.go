@@ -106,7 +106,8 @@ func (l *life) Ask(q compare.Question) {
 // answer takes a question a step further.
 func (l *life) answer(q *question) {
 	if !q.isAnswered {
-		if q.isAnswered = true; !l.peers[q.Node].isSilent {
+		q.isAnswered = true
+		if !l.peers[q.Node].isSilent {
 			l.readPeer(q)
 		}
 		return

@@ -130,7 +130,8 @@ func (p *player) readPgbench(log string) (ops float64, err error) {
 		if _, err := fmt.Sscan(line, &client, &number, &microseconds); err != nil {
 			return 0, fmt.Errorf("pgbench has logged %q: %w", line, err)
 		}
-		if ops++; number > firstTransactions {
+		ops++
+		if number > firstTransactions {
 			counted, sum = counted+1, sum+time.Duration(microseconds)*time.Microsecond
 		}
 	}

@@ -54,7 +54,8 @@ func (m *Machine) Boot() {
 	m.outer = m.StartDaemon(timeout, "systemd", "sh", "-ec", `echo $$ >"$0/cgroup.procs"
 		exec unshare --cgroup --ipc --pid --fork --mount --propagation private --mount-proc sh -ec "$1"`, m.cgroup, inner)
 	children, err := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", m.outer.Pid()))
-	if m.pid, _ = strconv.Atoi(strings.TrimSpace(string(children))); m.pid == 0 {
+	m.pid, _ = strconv.Atoi(strings.TrimSpace(string(children)))
+	if m.pid == 0 {
 		m.t.Fatalf("%s: systemd has no process: %v", m.Name, err)
 	}
 	if m.isUnplugged {

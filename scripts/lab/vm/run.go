@@ -78,7 +78,8 @@ func Run(ctx context.Context, c Config) (Result, error) {
 	for try := 1; ; try++ {
 		said, cpu, qemuErr := c.boot(ctx, qemu, args)
 		r.CPU += cpu
-		if r.Reboot = c.rebooted(ctx, result, qemuErr); r.Reboot {
+		r.Reboot = c.rebooted(ctx, result, qemuErr)
+		if r.Reboot {
 			err = nil
 			break
 		}

@@ -53,7 +53,8 @@ func machineSources() (s sources, err error) {
 func (s *sources) add(text string, deb822 bool) {
 	var p strings.Builder
 	for line := range strings.Lines(text + "\n\n") {
-		switch line = strings.TrimRight(line, " \t\r\n"); {
+		line = strings.TrimRight(line, " \t\r\n")
+		switch {
 		case strings.HasPrefix(line, "#"):
 		case line != "":
 			p.WriteString(line + "\n")

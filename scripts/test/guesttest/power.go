@@ -75,7 +75,8 @@ func (m *machine) live(ctx context.Context, p program, test string, out *reporte
 			return fmt.Errorf("life %d: %w", life, err)
 		}
 		lost := m.cut()
-		if life++; life <= m.o.cuts {
+		life++
+		if life <= m.o.cuts {
 			out.note(fmt.Sprintf("%s: power cut %d of %d, %d KiB lost from the disks' caches", test, life, m.o.cuts, lost/2))
 		}
 	}

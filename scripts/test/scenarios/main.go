@@ -59,7 +59,8 @@ func readGroups(tree fs.FS) (groups []group, err error) {
 		return nil, fmt.Errorf("%w: run this in the top folder of the project", err)
 	}
 	for line := range strings.Lines(string(text)) {
-		switch line = strings.TrimSpace(line); {
+		line = strings.TrimSpace(line)
+		switch {
 		case line == "" || line[0] == '#':
 		case line[0] == '[':
 			groups = append(groups, group{title: strings.Trim(line, "[]")})

@@ -99,7 +99,8 @@ func (c *cluster) trouble() string {
 	for i, d := range c.daemons {
 		log := d.Log()
 		line := troubleInLog(log[c.judged[i]:])
-		if c.judged[i] = len(log); !d.Running() {
+		c.judged[i] = len(log)
+		if !d.Running() {
 			line = "the daemon has ended"
 		}
 		if line != "" {

@@ -49,7 +49,8 @@ func inside(o options) {
 		began := time.Now()
 		rep := report{Test: test, Sizes: c.sizes}
 		result, output := s.run(test)
-		if rep.Outcome, rep.Seconds = result, int(time.Since(began).Seconds()); result != passed {
+		rep.Outcome, rep.Seconds = result, int(time.Since(began).Seconds())
+		if result != passed {
 			rep.Why = output
 		}
 		if trouble := c.trouble(); trouble != "" {

@@ -64,7 +64,8 @@ func (x *xfstestsRun) run(test string) (outcome, string) {
 		must(os.WriteFile(gate+"/open", []byte("\n"), 0))
 		x.awaitGate()
 	}
-	if x.isFrozen = x.isMounted(); x.isFrozen {
+	x.isFrozen = x.isMounted()
+	if x.isFrozen {
 		x.alice.RunFor(testTimeout, "fsfreeze", "--freeze", "/mnt/test")
 	}
 	log := x.check.Log()

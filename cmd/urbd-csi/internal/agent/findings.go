@@ -31,7 +31,8 @@ type refusal struct {
 
 // noteMount remembers how a try to give a pod a volume has ended, and returns err.
 func (a *Agent) noteMount(id string, err error) error {
-	if a.refusals.Delete(id); err != nil && volume.IsID(id) && held(id) != nil {
+	a.refusals.Delete(id)
+	if err != nil && volume.IsID(id) && held(id) != nil {
 		a.refusals.Store(id, refusal{err, time.Now()})
 	}
 	return err
@@ -40,7 +41,8 @@ func (a *Agent) noteMount(id string, err error) error {
 // grow lets a mounted file system fill its volume, and remembers a failure.
 func (a *Agent) grow(ctx context.Context, id string, m *mountinfo.Info) error {
 	err := growFileSystem(ctx, m)
-	if a.ungrown.Delete(id); err != nil {
+	a.ungrown.Delete(id)
+	if err != nil {
 		a.ungrown.Store(id, err)
 	}
 	return err

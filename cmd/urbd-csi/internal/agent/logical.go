@@ -224,7 +224,8 @@ func (a *Agent) removeDisk(ctx context.Context, v *volume.Volume) error {
 		if err == nil && sizes[logicalName(v.ID)] > 0 && linked != "" {
 			_, err = lvm(ctx, "lvremove", "--yes", group+"/"+logicalName(v.ID))
 		}
-		if a.measureGroups(ctx); err != nil {
+		a.measureGroups(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -64,7 +64,8 @@ func sizesOf(ctx context.Context, verb, fields string, names ...string) (map[str
 	sizes := map[string]int64{}
 	for _, row := range rows {
 		size, bad := strconv.ParseInt(row[1], 10, 64)
-		if sizes[row[0]] = size; bad != nil {
+		sizes[row[0]] = size
+		if bad != nil {
 			err = errors.Join(err, fmt.Errorf("%s has printed %q: %w", verb, row, bad))
 		}
 	}

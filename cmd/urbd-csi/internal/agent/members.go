@@ -250,7 +250,8 @@ func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 	a.countSessions(id, 1)
 	defer a.countSessions(id, -1)
 	c := held(id)
-	if unlock(); c == nil {
+	unlock()
+	if c == nil {
 		return
 	}
 	// The process gets no context, because the end of the stream ends it between two steps.
@@ -272,7 +273,8 @@ func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 func (a *Agent) countSessions(id string, more int) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.sessions[id] += more; a.sessions[id] == 0 {
+	a.sessions[id] += more
+	if a.sessions[id] == 0 {
 		delete(a.sessions, id)
 	}
 	return a.sessions[id]

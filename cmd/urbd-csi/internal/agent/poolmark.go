@@ -52,7 +52,8 @@ func (a *Agent) checkPool() error {
 		found.ID = rand.Text()
 		err = poolMarks.Write(markPath, found)
 	}
-	if found.IsMount = isMount; err == nil && found != noted {
+	found.IsMount = isMount
+	if err == nil && found != noted {
 		err = poolMarks.Write(notePath, found)
 	}
 	if err != nil { // A full disk must stop no volume. The next call tries again.

@@ -104,7 +104,8 @@ func (a *Agent) begin(ctx context.Context, t *task.Task) (*job, error) {
 	switch c := held(t.Volume); {
 	case t.Kind == task.Store && c.IsReady():
 	case t.Kind == task.Fill && c != nil && t.Target.Phase == volume.Creating && !a.isFilling(t.Volume):
-		if do, err = a.fill, checkNotStale(t.Target, c); err != nil {
+		do, err = a.fill, checkNotStale(t.Target, c)
+		if err != nil {
 			return nil, err
 		}
 	default:
@@ -177,7 +178,8 @@ func (a *Agent) runTask(ctx context.Context, t *task.Task, note func(task.Outcom
 		if news.Read(&o) != nil {
 			break
 		}
-		if last = o; !o.HasEnded {
+		last = o
+		if !o.HasEnded {
 			note(o)
 		}
 	}

@@ -56,7 +56,8 @@ func (a *Agent) Upkeep(ctx context.Context) {
 				continue
 			}
 			isDone, err := a.bringUp(ctx, id)
-			if delete(adjusted, id); isDone {
+			delete(adjusted, id)
+			if isDone {
 				adjusted[id] = addresses
 			}
 			if err != nil {
@@ -126,7 +127,8 @@ func (a *Agent) reattachDisk(ctx context.Context, id string, c *volume.Copy, all
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	err := cmp.Or(activate(ctx, id), adm(ctx, "attach", id))
-	if back.due = time.Now().Add(retryPeriod); err == nil {
+	back.due = time.Now().Add(retryPeriod)
+	if err == nil {
 		back.attached = time.Now()
 	}
 	a.log.Warn().Str("volume", id).Err(err).Msg("attaching the failed disk again")

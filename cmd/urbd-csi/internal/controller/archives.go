@@ -180,14 +180,16 @@ func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 	fail := func(why error, isUnfit bool) error {
 		c.log.Warn().Stringer("snapshot", h).Err(why).Msg("the snapshot has failed")
 		return c.editSnapshot(ctx, h, func(a *volume.Archive, s *volume.Snapshot) {
-			if s.Failure = status.Convert(why).Message(); isUnfit {
+			s.Failure = status.Convert(why).Message()
+			if isUnfit {
 				a.Unfit = s.Node
 			}
 		})
 	}
 	t := task.Task{Kind: task.Store, Key: cmp.Or(s.Task, rand.Text()), Volume: h.Volume, Name: h.Name}
 	if s.Node == "" { // Only the job that names the node begins the task, so no second one can follow a cut.
-		if s.Node, err = c.prepareSnapshot(ctx, a, v, &t); ctx.Err() != nil {
+		s.Node, err = c.prepareSnapshot(ctx, a, v, &t)
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		} else if err != nil {
 			return fail(err, false)
@@ -358,7 +360,8 @@ func (c *Controller) closeArchive(ctx context.Context, a *volume.Archive, names 
 	isEmpty, isDisposable := false, a.IsDisposable
 	if !isDisposable && a.Sender != "" && a.Newest.IsZero() { // The first backup has not ended, and may have stored nothing.
 		found, err := c.findBackup(ctx, volume.Handle{Volume: a.Volume}, a.Sender)
-		if isDisposable = found == nil; err != nil {
+		isDisposable = found == nil
+		if err != nil {
 			return err
 		}
 	}

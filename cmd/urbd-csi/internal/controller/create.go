@@ -117,13 +117,15 @@ func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decid
 	if err != nil {
 		return nil, nil, err
 	}
-	if v.Witness = nil; v.Copies == 2 {
+	v.Witness = nil
+	if v.Copies == 2 {
 		v.Witness = witness
 	}
 	if begun == nil {
 		v.Number, err = decide.FreeNumber(w, all)
 	}
-	if wishes.WitnessAddresses = c.wishes().WitnessAddresses; err == nil {
+	wishes.WitnessAddresses = c.wishes().WitnessAddresses
+	if err == nil {
 		v.Members, err = decide.Place(v, w, all, c.usage(all).wishes(v, wishes))
 	}
 	if err != nil && begun == nil { // Nothing has been made, and the scheduler may try another node.

@@ -36,7 +36,8 @@ func (c *Controller) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 	number := map[bool]int64{true: 1}
-	if gauge(leaderMetric, number[c.IsLeader()]); !c.IsLeader() {
+	gauge(leaderMetric, number[c.IsLeader()])
+	if !c.IsLeader() {
 		return
 	}
 	w, all := c.world(), c.cluster.Volumes()

@@ -89,7 +89,8 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 	h, isHandle := volume.ParseHandle(what)
 	if isHandle {
 		var s *task.Backup
-		if s, err = c.findBackup(ctx, h); s != nil {
+		s, err = c.findBackup(ctx, h)
+		if s != nil {
 			all = []foundBackup{{volume.Handle{Volume: h.Volume, Name: s.Name}, s}}
 		}
 	} else {

@@ -34,7 +34,8 @@ func TestTheEndOfATermDelaysNoSnapshot(t *testing.T) {
 		if _, err := c.awaitCut(call, term, volume.Handle{Volume: "pvc-1", Name: "pending"}); !errors.Is(err, errNotLeading) {
 			t.Errorf("the call has outlasted its term, and ended with %v", err)
 		}
-		if synctest.Wait(); c.isBackingOff("pvc-1") {
+		synctest.Wait()
+		if c.isBackingOff("pvc-1") {
 			t.Error("the next term would leave the archive alone")
 		}
 	})

@@ -137,7 +137,8 @@ func (c *Controller) fill(ctx context.Context, v *volume.Volume, w decide.World,
 			return err
 		}
 	}
-	if hasBegun(); last.HasEnded {
+	hasBegun()
+	if last.HasEnded {
 		return c.endOfFill(ctx, v, node, last)
 	}
 	waiting, cancel := context.WithTimeout(ctx, fillTimeout)
@@ -177,7 +178,8 @@ func (c *Controller) endOfFill(ctx context.Context, v *volume.Volume, node strin
 
 // prepareFill completes the task, and returns the member for it.
 func (c *Controller) prepareFill(ctx context.Context, v *volume.Volume, t *task.Task) (node string, err error) {
-	if t.MayBegin = true; !v.IsClone() {
+	t.MayBegin = true
+	if !v.IsClone() {
 		t.Location, err = c.location(ctx)
 		return v.Members[0].Node, err
 	}

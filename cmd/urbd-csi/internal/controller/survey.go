@@ -52,7 +52,8 @@ func (a answer) with(asked time.Time, id string, r *volume.Report, err error) an
 	}
 	merged.Copies = map[string]*volume.Copy{}
 	take := func(from *volume.Report, id string) {
-		if delete(merged.Copies, id); from.Copies[id] != nil {
+		delete(merged.Copies, id)
+		if from.Copies[id] != nil {
 			merged.Copies[id] = from.Copies[id]
 		}
 	}
@@ -91,7 +92,8 @@ func (c *Controller) ask(n *decide.Node, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.heard[n.Name]
-	if c.heard[n.Name] = before.with(asked, id, report, err); c.heard[n.Name].err != nil && before.err == nil {
+	c.heard[n.Name] = before.with(asked, id, report, err)
+	if c.heard[n.Name].err != nil && before.err == nil {
 		c.log.Warn().Str("node", n.Name).Err(err).Msg("the agent does not answer")
 	}
 }
@@ -104,11 +106,13 @@ func (c *Controller) world() decide.World {
 	defer c.mu.Unlock()
 	for _, n := range nodes {
 		a := c.heard[n.Name]
-		if n.Report, n.Refuses = a.report, errors.Is(a.err, syscall.ECONNREFUSED); a.err != nil {
+		n.Report, n.Refuses = a.report, errors.Is(a.err, syscall.ECONNREFUSED)
+		if a.err != nil {
 			n.Silence, n.SilentFor = a.err.Error(), time.Since(a.failing)
 			_, n.Declines = errors.AsType[link.Refusal](a.err)
 		}
-		if n.Network = c.Network; n.Report != nil {
+		n.Network = c.Network
+		if n.Report != nil {
 			n.Findings = c.findings[n.Name]
 		}
 		w[n.Name] = &n

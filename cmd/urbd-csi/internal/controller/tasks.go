@@ -143,7 +143,8 @@ func (c *Controller) follow(ctx context.Context, node string, t task.Task, note 
 	for heard := time.Now(); ; {
 		o, err := c.send(ctx, node, t)
 		_, isRefused := errors.AsType[link.Refusal](err)
-		switch t.IsBlank = false; { // The task may have begun, also if no answer has come.
+		t.IsBlank = false
+		switch { // The task may have begun, also if no answer has come.
 		case ctx.Err() != nil:
 			return o, context.Cause(ctx)
 		case isRefused || err != nil && time.Since(heard) > silenceLimit:

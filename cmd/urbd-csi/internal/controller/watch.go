@@ -192,7 +192,8 @@ func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.Wo
 	if claim.Name == "" || v.Phase != volume.Ready || !r.timers.Lasts(v.ID, "", text, isNew && (level != health.OK || wasUnwell), eventDelay) {
 		return
 	}
-	if r.told[v.ID] = (lastEvent{text, time.Now()}); level == health.OK {
+	r.told[v.ID] = (lastEvent{text, time.Now()})
+	if level == health.OK {
 		delete(r.told, v.ID)
 	}
 	reason := map[health.Level]string{health.OK: "VolumeHealthy", health.Warning: "VolumeDegraded", health.Critical: "VolumeUnavailable"}[level]
@@ -239,7 +240,8 @@ func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue
 			err = c.takeNextStep(ctx, id, claim, overdue, turn)
 			release()
 		}
-		if unlock(); err != nil && ctx.Err() == nil {
+		unlock()
+		if err != nil && ctx.Err() == nil {
 			if !c.shouldReportFailure(id) {
 				claim = Claim{} // Only the log has every try.
 			}

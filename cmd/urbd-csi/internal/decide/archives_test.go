@@ -69,7 +69,8 @@ func TestANewVolumeFitsItsSource(t *testing.T) {
 	v.Phase, v.Sector, v.FS = volume.Creating, volume.SmallSector, "xfs"
 	w["b"].Report.Sector = volume.LargeSector
 	members, err := Place(v, w, nil, Wishes{First: "a", Readers: []string{"e"}})
-	if v.Members = members; err != nil || !v.HasDisk("a") || !v.HasDisk("c") || v.Member("e") == nil || NewSector(v, w) != volume.SmallSector {
+	v.Members = members
+	if err != nil || !v.HasDisk("a") || !v.HasDisk("c") || v.Member("e") == nil || NewSector(v, w) != volume.SmallSector {
 		t.Errorf("the members are %v (%v), with sectors of %d bytes", members, err, NewSector(v, w))
 	}
 }

@@ -262,7 +262,8 @@ func TestNext(t *testing.T) {
 		{"but not for a deleted one", "", 0, func(s *scene) { deleting(s); cleaned(s, "a", "c"); delete(s.w, "b") }, "forget"},
 	} {
 		s := newScene(c.more)
-		if c.change(s); s.nextAfter(c.after) != c.want {
+		c.change(s)
+		if s.nextAfter(c.after) != c.want {
 			t.Errorf("%s: %q, want %q", c.name, s.nextAfter(c.after), c.want)
 		}
 	}
@@ -348,18 +349,21 @@ func TestPlace(t *testing.T) {
 func TestOnlyAMajorityProvesThatAVolumeIsUnused(t *testing.T) {
 	s := newScene("d")
 	s.v.Phase = volume.Creating
-	if s.kill("a"); !s.w.IsUnused(s.v) {
+	s.kill("a")
+	if !s.w.IsUnused(s.v) {
 		t.Error("two members know that it is new, and are not believed")
 	}
 	clear(s.w["b"].Report.Copies)
 	clear(s.w["c"].Report.Copies)
-	if s.w["d"].Report = nil; s.w.IsUnused(s.v) {
+	s.w["d"].Report = nil
+	if s.w.IsUnused(s.v) {
 		t.Error("it may have moved to the silent nodes")
 	}
 	s = newScene("")
 	s.v.Phase = volume.Creating
 	s.kill("a")
-	if s.kill("b"); s.w.IsUnused(s.v) {
+	s.kill("b")
+	if s.w.IsUnused(s.v) {
 		t.Error("the two silent members may have recorded that it is ready")
 	}
 }

@@ -60,16 +60,19 @@ func TestOneNodeCannotMakeARecordCount(t *testing.T) {
 		}, "store ready A D c d@98"},
 	} {
 		s := newScene("d e")
-		if c.change(s); s.nextAfter(0) != c.want {
+		c.change(s)
+		if s.nextAfter(0) != c.want {
 			t.Errorf("%s: %q, want %q", name, s.nextAfter(0), c.want)
 		}
 	}
 
 	s := newScene("d")
-	if s.forge("d", onD); s.w.Recorded(s.v.ID) != s.v {
+	s.forge("d", onD)
+	if s.w.Recorded(s.v.ID) != s.v {
 		t.Errorf("a lost Secret would be written from %+v", s.w.Recorded(s.v.ID))
 	}
-	if s.w["a"].Report, s.w["b"].Report, s.w["c"].Report = nil, nil, nil; s.w.Recorded(s.v.ID) != nil {
+	s.w["a"].Report, s.w["b"].Report, s.w["c"].Report = nil, nil, nil
+	if s.w.Recorded(s.v.ID) != nil {
 		t.Error("a stranger is believed while the members are silent")
 	}
 }

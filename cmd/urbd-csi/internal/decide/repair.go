@@ -197,7 +197,8 @@ func (p *placement) replace(overdue Overdue) Step {
 			continue
 		}
 		rest[recipient].Disk, m.Disk = true, false
-		if next.Members = rest; isAway {
+		next.Members = rest
+		if isAway {
 			next.Former = append(next.Former, m)
 		} else {
 			next.Members = append(rest, m)

@@ -81,7 +81,8 @@ func TestOneControllerLeadsAtATime(t *testing.T) {
 		expectAfter := func(d time.Duration, leader *candidate) {
 			t.Helper()
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-				if synctest.Wait(); a.leads.Load() && b.leads.Load() {
+				synctest.Wait()
+				if a.leads.Load() && b.leads.Load() {
 					t.Fatal("both lead")
 				}
 			}
@@ -102,7 +103,8 @@ func TestOneControllerLeadsAtATime(t *testing.T) {
 		expectAfter(time.Minute, b)
 		b.silent.Store(4)
 		time.Sleep(reachGracePeriod + 3*leasePeriod) // Both may lead for one period.
-		if synctest.Wait(); b.leads.Load() {
+		synctest.Wait()
+		if b.leads.Load() {
 			t.Fatal("the one that hears a single agent still leads")
 		}
 		expectAfter(time.Minute, a)

@@ -84,7 +84,8 @@ func (l *lease) write(ctx context.Context, holder string) bool {
 	if !isHeld || theirs >= reach || l.matched.IsZero() {
 		l.matched = time.Now()
 	}
-	if l.isAnothers = isHeld && time.Since(l.seen) < leaseDuration && time.Since(l.matched) < reachGracePeriod; l.isAnothers {
+	l.isAnothers = isHeld && time.Since(l.seen) < leaseDuration && time.Since(l.matched) < reachGracePeriod
+	if l.isAnothers {
 		return false
 	}
 	meta.SetMetaDataAnnotation(&now.ObjectMeta, reachAnnotation, strconv.Itoa(reach))

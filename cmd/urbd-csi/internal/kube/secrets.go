@@ -29,7 +29,8 @@ func volumeOf(s *core.Secret) *volume.Volume {
 	}
 	v, id := &volume.Volume{}, s.Labels[secretLabel]
 	if jsonform.Unmarshal(s.Data[secretKey], v) != nil || v.Check() != nil || v.ID != id || v.Number != number {
-		if v = (&volume.Volume{Number: number}); volume.IsID(id) {
+		v = (&volume.Volume{Number: number})
+		if volume.IsID(id) {
 			v.ID = id
 		}
 	}

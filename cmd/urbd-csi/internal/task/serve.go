@@ -44,7 +44,8 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	}()
 	err := r.do(ctx)
 	r.tell(func(o *Outcome) {
-		if o.HasEnded = true; err != nil {
+		o.HasEnded = true
+		if err != nil {
 			o.Failure, o.IsUnfit, o.IsDamaged = r.explain(err), errors.Is(err, backup.ErrNotFit), errors.Is(err, backup.ErrDamaged)
 		}
 	})

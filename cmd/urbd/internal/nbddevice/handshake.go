@@ -54,7 +54,8 @@ func shakeHands(c io.ReadWriter, name string) (e export, err error) {
 	if err := binary.Write(c, binary.BigEndian, uint32(fixedNewstyle)); err != nil {
 		return e, err
 	}
-	if e.name = name; name == "" {
+	e.name = name
+	if name == "" {
 		if err := ask(c, optList, nil, e.listed); err != nil {
 			return e, err
 		}

@@ -70,7 +70,8 @@ func (a *app) find(arg string) (target, error) {
 	if t.res == nil {
 		return t, failure("'%s' not defined in your config (for this host).", arg)
 	}
-	if t.host = a.hostOf(t.res); t.host == nil {
+	t.host = a.hostOf(t.res)
+	if t.host == nil {
 		return t, failure("'%s' ignored, since this host (%s) is not mentioned with an 'on' keyword.", arg, a.node)
 	}
 	if hasPeer {

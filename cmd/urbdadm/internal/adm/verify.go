@@ -66,7 +66,8 @@ func (a *app) verifyAndWait(cmd *command, targets []target) int {
 		for _, c := range calls {
 			code := a.do(c)
 			a.explainDown(cmd, c, code)
-			if codes = append(codes, code); code == 0 {
+			codes = append(codes, code)
+			if code == 0 {
 				begun = append(begun, c)
 			}
 		}

@@ -137,7 +137,8 @@ func (w *storm) evaluateUntil(what string, nodes servicelab.Machines, isWanted f
 		for last := "it has not looked yet"; ; time.Sleep(500 * time.Millisecond) {
 			if s := statusOn(m); s.PolledAt.After(w.changed) && (s.Number >= w.fromState || s.Number == 0) {
 				v := w.evaluate(m)
-				if last = v.text; isWanted(v) {
+				last = v.text
+				if isWanted(v) {
 					break
 				}
 			}

@@ -81,7 +81,8 @@ func TestUndoStorm(t *testing.T) {
 		})
 		w.far.Sh(w.restic + " check --read-data")
 	}
-	if t.Log(w.counts); w.counts[killedInWrites] > 2 && w.counts[begunToWrite] == 0 {
+	t.Log(w.counts)
+	if w.counts[killedInWrites] > 2 && w.counts[begunToWrite] == 0 {
 		t.Error("no rollback was interrupted while it wrote")
 	}
 }
@@ -93,7 +94,8 @@ func newUndoStorm(t *testing.T) *undoStorm {
 	w := &undoStorm{site: newSite(t, lab.Options{DiskMB: diskMB}), t: t, dice: rand.New(rand.NewPCG(seed, 0)), diskMB: diskMB,
 		load: &ledger{dice: rand.New(rand.NewPCG(seed, 1))}, snapshots: map[string][]byte{}, judged: map[string]imageSum{}, counts: map[string]int{}}
 	onNodes := "far:/srv/backup"
-	switch w.destination = "/srv/backup"; *destinationKind {
+	w.destination = "/srv/backup"
+	switch *destinationKind {
 	case "folder":
 	case "restic":
 		repository := t.TempDir() // All machines see it.
@@ -164,7 +166,8 @@ func (w *undoStorm) volume() []byte {
 // pause stops the load, and returns the volume, which has to be as the load has left it.
 func (w *undoStorm) pause() []byte {
 	w.t.Helper()
-	if w.load.stop(); w.load.pending != nil {
+	w.load.stop()
+	if w.load.pending != nil {
 		client := w.dial()
 		w.check(w.load.write(client))
 		client.Close()
@@ -220,7 +223,8 @@ func (w *undoStorm) evaluate(isAgain bool) (taken map[string]listedState) {
 		if isJudged && len(s.Snapshots) > 0 && sum != earlier {
 			w.t.Fatalf("the snapshot %s has changed", word)
 		}
-		if w.judged[keyOf(s)] = sum; isNew {
+		w.judged[keyOf(s)] = sum
+		if isNew {
 			w.snapshots[word], taken[word] = image, s
 		}
 		w.counts["restores"]++

@@ -183,7 +183,8 @@ func (w *undoStorm) rollBack(interrupt func(command string)) {
 	canBeUndone := false
 	for undo, s := range w.evaluate(false) {
 		if strings.HasPrefix(undo, "before-rollback-") && s.Time.After(asked) {
-			if canBeUndone = true; !bytes.Equal(w.snapshots[undo], before) {
+			canBeUndone = true
+			if !bytes.Equal(w.snapshots[undo], before) {
 				w.t.Fatalf("the snapshot %s does not have the data from before the rollback", undo)
 			}
 		}

@@ -134,7 +134,8 @@ func (s *site) expectVolume(want []byte) {
 func (s *site) expectFile(name string, want []byte) {
 	s.Helper()
 	got, err := os.ReadFile(s.dir + "/" + name)
-	if check(s, err); !bytes.Equal(got, want) {
+	check(s, err)
+	if !bytes.Equal(got, want) {
 		s.Fatalf("%s has %d bytes, and not the %d that it should have", name, len(got), len(want))
 	}
 	check(s, os.Remove(s.dir+"/"+name))
@@ -143,7 +144,8 @@ func (s *site) expectFile(name string, want []byte) {
 func (s *site) expectStates(count int) {
 	s.Helper()
 	var states []struct{ Name string }
-	if check(s, json.Unmarshal([]byte(s.sh("urbdadm backup --list --json $PLACE $KEYS")), &states)); len(states) != count {
+	check(s, json.Unmarshal([]byte(s.sh("urbdadm backup --list --json $PLACE $KEYS")), &states))
+	if len(states) != count {
 		s.Fatalf("the repository has the states %v, and not %d", states, count)
 	}
 }

@@ -55,14 +55,16 @@ func TestFree(t *testing.T) {
 		{"locked copy", "exec unshare -Urm sh -c '" + wait + "'", false},
 	} {
 		c := exec.Command("sh", "-ec", p.script)
-		if c.Stderr = os.Stderr; p.name == "socket" {
+		c.Stderr = os.Stderr
+		if p.name == "socket" {
 			c.ExtraFiles = []*os.File{socket}
 		}
 		out := must(c.StdoutPipe())
 		if err := c.Start(); err != nil || !bufio.NewScanner(out).Scan() {
 			t.Fatalf("%s has not started: %v", p.name, err)
 		}
-		if names[c.Process.Pid] = p.name; p.isHolder {
+		names[c.Process.Pid] = p.name
+		if p.isHolder {
 			want = append(want, p.name)
 		}
 	}
@@ -79,7 +81,8 @@ func TestFree(t *testing.T) {
 		t.Error(err)
 	}
 	slices.Sort(killed)
-	if slices.Sort(want); !slices.Equal(killed, want) {
+	slices.Sort(want)
+	if !slices.Equal(killed, want) {
 		t.Errorf("killed are %q, want %q", killed, want)
 	}
 	for pid, name := range names {

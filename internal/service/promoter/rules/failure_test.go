@@ -14,7 +14,8 @@ func staying(t *testing.T, c Condition) *node {
 		n.facts.Condition = c
 		n.step()
 	}
-	if n.jobs = nil; !n.FailsEverywhere() || !n.AwaitsRetry() || n.Phase != Running {
+	n.jobs = nil
+	if !n.FailsEverywhere() || !n.AwaitsRetry() || n.Phase != Running {
 		t.Fatalf("the service does not stay: %+v", n)
 	}
 	return n
@@ -36,7 +37,8 @@ func TestServiceThatFailsEverywhereStays(t *testing.T) {
 		t.Fatalf("%d promotions and %d tries in an hour", count(Promote), tries)
 	}
 	n.fails = NoJob
-	if n.run(lastFailurePause + 2*stableHere); n.Phase != Running || n.FailsEverywhere() || n.Failures != 0 {
+	n.run(lastFailurePause + 2*stableHere)
+	if n.Phase != Running || n.FailsEverywhere() || n.Failures != 0 {
 		t.Fatalf("it has not recovered: %+v", n)
 	}
 }
@@ -75,7 +77,8 @@ func TestServiceMovesAgain(t *testing.T) {
 func TestAilingServiceIsNotProven(t *testing.T) {
 	n := running(t)
 	n.Failures, n.facts.Condition.IsDegraded = 1, true
-	if n.run(2 * stableHere); n.Failures != 1 {
+	n.run(2 * stableHere)
+	if n.Failures != 1 {
 		t.Error("the failures are forgotten, so a slow crash loop would move for ever")
 	}
 }
@@ -83,10 +86,12 @@ func TestAilingServiceIsNotProven(t *testing.T) {
 func TestHungProgramIsKilled(t *testing.T) {
 	n := running(t)
 	n.hangs, n.facts.Condition = StopUnits, hung
-	if n.run(hungStopGrace); n.killed {
+	n.run(hungStopGrace)
+	if n.killed {
 		t.Fatal("it had no time to stop")
 	}
-	if n.run(time.Second); !n.killed || n.forced {
+	n.run(time.Second)
+	if !n.killed || n.forced {
 		t.Fatalf("%+v", n)
 	}
 }
@@ -95,7 +100,8 @@ func TestOpenVolumeDoesNotBlockAMove(t *testing.T) {
 	for _, hasMounts := range []bool{true, false} {
 		n := running(t)
 		n.fails, n.facts.Intent, n.facts.HasMounts = Demote, Leave, hasMounts
-		if n.run(busyVolumeGrace + time.Second); n.forced != hasMounts || n.Phase != Demoting {
+		n.run(busyVolumeGrace + time.Second)
+		if n.forced != hasMounts || n.Phase != Demoting {
 			t.Errorf("with mounts: %v: %+v", hasMounts, n)
 		}
 	}

@@ -56,7 +56,8 @@ func (s *sleeper) untilStop() (took time.Duration) {
 func TestStandbyRestsOnlyWhileItHasNothingToTry(t *testing.T) {
 	s := newSleeper(newNode())
 	s.resource.Primary, s.resource.MayPromote = "alpha", false
-	if s.run(10 * time.Minute); s.steps != 1 {
+	s.run(10 * time.Minute)
+	if s.steps != 1 {
 		t.Errorf("%d steps beside a Primary", s.steps)
 	}
 	s.resource.Primary, s.resource.PrimaryIsLost = "", true
@@ -70,7 +71,8 @@ func TestStandbyRestsOnlyWhileItHasNothingToTry(t *testing.T) {
 func TestFailuresAreForgottenWhileIdle(t *testing.T) {
 	s := newSleeper(newNode())
 	s.resource.Primary, s.resource.MayPromote, s.Failures = "alpha", false, 1
-	if s.run(stableElsewhere + maxIdle + tick); s.Failures != 0 || s.idle != Forever {
+	s.run(stableElsewhere + maxIdle + tick)
+	if s.Failures != 0 || s.idle != Forever {
 		t.Errorf("%d failures, and a rest of %v", s.Failures, s.idle)
 	}
 }
@@ -79,7 +81,8 @@ func TestAddressOutlastsTheRests(t *testing.T) {
 	s := newSleeper(running(t))
 	s.run(time.Second)
 	for range time.Minute / tick {
-		if s.pass(); s.addressUntil-s.facts.Now < 1400*time.Millisecond {
+		s.pass()
+		if s.addressUntil-s.facts.Now < 1400*time.Millisecond {
 			t.Fatalf("the address has only %v left", s.addressUntil-s.facts.Now)
 		}
 	}

@@ -56,7 +56,8 @@ func (n *node) step() {
 	if n.resource.IsPrimary && n.resource.HasQuorum && !n.isUnconfirmed {
 		n.resource.ConfirmedAt = n.facts.Now - tick
 	}
-	if n.facts.Resource = &n.resource; n.isSilent {
+	n.facts.Resource = &n.resource
+	if n.isSilent {
 		n.facts.Resource = nil
 	}
 	d := n.Step(&n.facts)
@@ -73,7 +74,8 @@ func (n *node) step() {
 	if d.Force {
 		n.forced, n.resource.IsPrimary = true, false
 	}
-	if n.rebooted = n.rebooted || d.Reboot; d.DropAddress {
+	n.rebooted = n.rebooted || d.Reboot
+	if d.DropAddress {
 		n.addressUntil = 0
 	}
 	if d.Lifetime != 0 {
@@ -91,7 +93,8 @@ func (n *node) run(d time.Duration) {
 func (n *node) until(t *testing.T, p Phase) (took time.Duration) {
 	t.Helper()
 	for ; n.Phase != p; took += tick {
-		if n.step(); took > time.Hour {
+		n.step()
+		if took > time.Hour {
 			t.Fatalf("%v is not reached: %+v", p, n)
 		}
 	}
@@ -115,12 +118,14 @@ func TestStartAndStopInOrder(t *testing.T) {
 		t.Fatalf("the units start after %v, with the address: %v", took, n.hasAddress())
 	}
 	for range 100 {
-		if n.step(); !n.hasAddress() {
+		n.step()
+		if !n.hasAddress() {
 			t.Fatal("the address has lapsed")
 		}
 	}
 	n.facts.Intent = Leave
-	if n.until(t, Unmounting); n.hasAddress() {
+	n.until(t, Unmounting)
+	if n.hasAddress() {
 		t.Fatal("the address outlasts the units")
 	}
 	n.run(time.Minute)
@@ -182,7 +187,8 @@ func TestOldFailuresDoNotDelayAFailOver(t *testing.T) {
 	if took := n.until(t, Mounting); took > 3*tick {
 		t.Errorf("old failures delay a fail-over by %v", took)
 	}
-	if n.run(2 * stableHere); n.Failures != 0 {
+	n.run(2 * stableHere)
+	if n.Failures != 0 {
 		t.Error("a service that runs keeps its failures")
 	}
 }
@@ -190,11 +196,13 @@ func TestOldFailuresDoNotDelayAFailOver(t *testing.T) {
 func TestIdlePrimaryWithoutQuorumLetsGo(t *testing.T) {
 	n := running(t)
 	n.resource.HasQuorum, n.resource.MayPromote = false, false
-	if n.run(addressTTL); n.hasAddress() {
+	n.run(addressTTL)
+	if n.hasAddress() {
 		t.Fatal("the address is still there")
 	}
 	n.run(quorumGrace)
-	if n.expectJobs(t, StopUnits, Unmount, Demote); !n.forced || n.Phase != Standby || n.Failures != 0 {
+	n.expectJobs(t, StopUnits, Unmount, Demote)
+	if !n.forced || n.Phase != Standby || n.Failures != 0 {
 		t.Fatalf("%+v", n)
 	}
 }
@@ -211,7 +219,8 @@ func TestNothingMovesWithoutNeed(t *testing.T) {
 			n := running(t)
 			disturb(n)
 			n.run(AddressWait + time.Second)
-			if n.expectJobs(t); !n.hasAddress() || n.forced {
+			n.expectJobs(t)
+			if !n.hasAddress() || n.forced {
 				t.Fatalf("%+v", n)
 			}
 		})
@@ -267,17 +276,21 @@ func TestStopThatHangs(t *testing.T) {
 	for _, mayReboot := range []bool{false, true} {
 		n := running(t)
 		n.hangs, n.facts.Intent, n.facts.RebootIfStuck = StopUnits, Leave, mayReboot
-		if n.run(n.facts.StopTimeout); n.forced || n.Stuck != "" || !n.hasAddress() {
+		n.run(n.facts.StopTimeout)
+		if n.forced || n.Stuck != "" || !n.hasAddress() {
 			t.Fatalf("before the time-out: %+v", n)
 		}
-		if n.run(time.Second); !n.forced || !n.killed || n.Stuck == "" || n.hasAddress() || n.rebooted {
+		n.run(time.Second)
+		if !n.forced || !n.killed || n.Stuck == "" || n.hasAddress() || n.rebooted {
 			t.Fatalf("after the time-out: %+v", n)
 		}
-		if n.run(rebootPause); n.rebooted != mayReboot {
+		n.run(rebootPause)
+		if n.rebooted != mayReboot {
 			t.Fatalf("rebooted: %v, asked for: %v", n.rebooted, mayReboot)
 		}
 		n.hangs = NoJob
-		if n.until(t, Standby); n.Stuck != "" {
+		n.until(t, Standby)
+		if n.Stuck != "" {
 			t.Fatal("the stop has ended, and is still reported")
 		}
 	}
@@ -287,10 +300,12 @@ func TestStopThatWaitsForATakeOverIsForced(t *testing.T) {
 	n := running(t)
 	n.hangs, n.isSilent = Unmount, true
 	n.until(t, Unmounting)
-	if n.run(n.facts.StopTimeout / 2); n.forced {
+	n.run(n.facts.StopTimeout / 2)
+	if n.forced {
 		t.Fatalf("before the time-out: %+v", n)
 	}
-	if n.run(n.facts.StopTimeout); !n.forced {
+	n.run(n.facts.StopTimeout)
+	if !n.forced {
 		t.Fatalf("after the time-out: %+v", n)
 	}
 }

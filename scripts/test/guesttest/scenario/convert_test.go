@@ -60,7 +60,8 @@ func TestKernel_ConvertedCrashedPrimary(t *testing.T) {
 			inSync(t, p)
 			for span, want := range map[pair.Span]bool{hot: true, cold: c.copiesAll} {
 				got, err := p.B.Data(span)
-				if must(t, err); bytes.Equal(got, lone) != want {
+				must(t, err)
+				if bytes.Equal(got, lone) != want {
 					t.Errorf("the block at byte %d was copied: %v, want %v", span.From, !want, want)
 				}
 			}

@@ -102,7 +102,8 @@ func (v *urbdView) state84() State {
 	case "Connecting":
 		s.Conn = "WFConnection"
 	case "Connected":
-		switch s.Conn = v.peer.ReplState.String(); s.Conn {
+		s.Conn = v.peer.ReplState.String()
+		switch s.Conn {
 		case "Established":
 			s.Conn = "Connected"
 		case "Off":

@@ -76,7 +76,8 @@ func Run(c *pair.Cluster, row *Row) (out Outcome) {
 		}
 		out.Took = time.Since(start)
 	}()
-	if out.Err = r.begin(); out.Err != nil {
+	out.Err = r.begin()
+	if out.Err != nil {
 		return out
 	}
 	for i := range row.Steps {

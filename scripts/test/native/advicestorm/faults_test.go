@@ -83,7 +83,8 @@ func (s *site) spoilFolder(m *machine) *trouble {
 	t := s.begin(&trouble{sort: badFolder, what: what, machines: []*machine{m}, topics: []string{"votes-unwritable " + s.peerName(m)},
 		kinds: []string{"votes-unwritable", "witness-folder", "logged-error"}})
 	run := func(script string) {
-		if m.Shell(script); m.IsOn() && !isFull {
+		m.Shell(script)
+		if m.IsOn() && !isFull {
 			m.Sh(script) // A machine that runs has its own copies of the mounts.
 		}
 	}

@@ -92,7 +92,8 @@ func (s *site) speakSMTP(c *textproto.Conn, sender string) {
 	defer c.Close()
 	for answer := "220 ready"; c.PrintfLine("%s", answer) == nil; {
 		line, err := c.ReadLine()
-		switch answer = "250 ok"; {
+		answer = "250 ok"
+		switch {
 		case err != nil:
 			return
 		case line == "QUIT":

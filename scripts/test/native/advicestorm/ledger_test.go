@@ -137,7 +137,8 @@ func TestLedger(t *testing.T) {
 	} {
 		l, old := &ledger{}, &term{node: "alpha"}
 		l.answer(l.issue(old))
-		if c.story(l, old, &term{node: "beta"}, make([]byte, blocks*blockSize)); (l.verdict() != nil) != c.isWrong {
+		c.story(l, old, &term{node: "beta"}, make([]byte, blocks*blockSize))
+		if (l.verdict() != nil) != c.isWrong {
 			t.Errorf("%s: the verdict is %v", name, l.verdict())
 		}
 	}

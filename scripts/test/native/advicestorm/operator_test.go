@@ -104,7 +104,8 @@ func (s *site) obey(commands []health.Command) {
 func (s *site) typeIn(m *machine, command string) (said string, isDone bool) {
 	said, status := m.TrySh(command)
 	s.note("the operator types on %s: %s (exit code %d)", m.Name, command, status)
-	if s.counts["commands of the operator"]++; status != 0 {
+	s.counts["commands of the operator"]++
+	if status != 0 {
 		s.t.Log(said)
 	}
 	return strings.Join(strings.Fields(said), " "), status == 0
@@ -139,7 +140,8 @@ func (s *site) replaceLost(survivor *machine) {
 	said, isDone := s.typeIn(survivor, command)
 	if strings.Contains(said, "Replace the witness first") {
 		first := "urbdadm apply db " + s.witnessOptions()
-		if said, _ = s.typeIn(survivor, first); strings.Contains(said, "add --force") {
+		said, _ = s.typeIn(survivor, first)
+		if strings.Contains(said, "add --force") {
 			s.typeIn(survivor, first+" --force")
 		}
 		said, isDone = s.typeIn(survivor, command)
@@ -147,7 +149,8 @@ func (s *site) replaceLost(survivor *machine) {
 	if !isDone {
 		s.t.Fatalf("the advice has led to a refusal: %s", said)
 	}
-	if s.await("the service after apply", s.goesOn()); s.ledger.terms() != terms {
+	s.await("the service after apply", s.goesOn())
+	if s.ledger.terms() != terms {
 		s.t.Fatal("apply has interrupted the service")
 	}
 }

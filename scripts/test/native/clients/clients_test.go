@@ -45,13 +45,15 @@ func TestReplaced(t *testing.T) {
 		load := a.Start("fio", "fio", "--name=load", "--ioengine=nbd", "--uri="+uri, "--rw=randwrite", "--bsrange=4k-64k", "--iodepth=16",
 			"--size=40M", "--rate=,8m", "--verify=crc32c", "--verify_fatal=1", "--verify_state_save=0")
 		for len(steps) > 0 && load.Running() {
-			if steps[0](); load.Running() {
+			steps[0]()
+			if load.Running() {
 				steps = steps[1:]
 			}
 		}
 		load.Done(timeout)
 	}
-	if idle.Done(timeout); strings.Contains(idle.Log(), "failed") {
+	idle.Done(timeout)
+	if strings.Contains(idle.Log(), "failed") {
 		t.Error(idle.Log())
 	}
 	b.Await("equal disks", (*native.Status).Synced)
@@ -74,7 +76,8 @@ func TestCrash(t *testing.T) {
 	})
 	a.Kill()
 	a.Boot()
-	if qemu.Done(timeout); strings.Contains(qemu.Log(), "failed") {
+	qemu.Done(timeout)
+	if strings.Contains(qemu.Log(), "failed") {
 		t.Error(qemu.Log())
 	}
 }

@@ -43,7 +43,8 @@ func must(t *testing.T, errs ...error) {
 func hasBlock(t *testing.T, client *native.Client) {
 	t.Helper()
 	got := make([]byte, len(block))
-	if must(t, client.Do(native.Read, 0, 0, got)); !bytes.Equal(got, block) {
+	must(t, client.Do(native.Read, 0, 0, got))
+	if !bytes.Equal(got, block) {
 		t.Fatalf("read %.16q", got)
 	}
 }

@@ -64,7 +64,8 @@ func TestWireIsClosed(t *testing.T) {
 		lab.SameData(t, a.Disk(0), b.Disk(0), 1<<20)
 	}
 	change.Store(true)
-	if write(); seen.Load() || !strings.Contains(b.Daemon().Log(), "changed on their way") {
+	write()
+	if seen.Load() || !strings.Contains(b.Daemon().Log(), "changed on their way") {
 		t.Fatalf("seen in clear: %v\n%s", seen.Load(), b.Daemon().Log())
 	}
 
@@ -73,7 +74,8 @@ func TestWireIsClosed(t *testing.T) {
 	awaitEncrypted(t, false, a, b)
 	b.Upgrade()
 	c.InSync()
-	if write(); !seen.Load() || !strings.Contains(healthText(a), "clear text") {
+	write()
+	if !seen.Load() || !strings.Contains(healthText(a), "clear text") {
 		t.Errorf("under 'tls no', seen in clear: %v\n%s", seen.Load(), healthText(a))
 	}
 	if plan := b.Run("urbdadm", "-d", "adjust", r0); strings.Contains(plan, "net-options") {

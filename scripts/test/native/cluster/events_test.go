@@ -135,7 +135,8 @@ func TestEventsOfACluster(t *testing.T) {
 	text += eb.told("create device .*quorum:no", "disk:Attaching", "quorum:yes")
 	c.InSync()
 	b.Run("urbdadm", "suspend-io", r0) // marks the end of what is looked at
-	if text += eb.told("replication:SyncTarget", "suspended:user"); strings.Contains(text, "may_promote:yes") {
+	text += eb.told("replication:SyncTarget", "suspended:user")
+	if strings.Contains(text, "may_promote:yes") {
 		t.Errorf("beside a Primary, or with old data:\n%s", text)
 	}
 

@@ -139,7 +139,8 @@ func TestRefusalsChangeNothing(t *testing.T) {
 	checksums := func() string { return a.Run("cksum", a.Disk(0).Path, a.Disk(1).Path) }
 	before := checksums()
 	for _, r := range refusalsWhileDown {
-		if try(r); checksums() != before {
+		try(r)
+		if checksums() != before {
 			t.Fatalf("%s was refused, and has written to a disk", r.line)
 		}
 	}
@@ -222,7 +223,8 @@ func TestAdjustAsksThePrimary(t *testing.T) {
 	third.Boot()
 	c.InSync()
 	for _, n := range []*native.Node{third, b, a} {
-		if edit(t, n, `node-id 1`, `node-id 7`); n == b {
+		edit(t, n, `node-id 1`, `node-id 7`)
+		if n == b {
 			misses(b, third)
 			says("kept")
 		}

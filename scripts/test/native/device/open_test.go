@@ -40,7 +40,8 @@ func TestScenario_autopromote(t *testing.T) {
 	defer successor.Close()
 	must(t, successor.Do(native.Write, native.FUA, 0, make([]byte, 4096)))
 	took := time.Since(begin)
-	if t.Logf("first write after %v", took); took > pingTimeout+lab.Scale(time.Second) {
+	t.Logf("first write after %v", took)
+	if took > pingTimeout+lab.Scale(time.Second) {
 		t.Errorf("ping-timeout is %v", pingTimeout)
 	}
 }

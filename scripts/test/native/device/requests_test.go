@@ -43,7 +43,8 @@ func TestScenario_unusual_bios(t *testing.T) {
 			_, _ = random.Read(want)
 			must(t, volume.Do(native.Write, 0, from, want))
 			part := want[x.at:][:x.n]
-			if clear(part); command == native.Write {
+			clear(part)
+			if command == native.Write {
 				_, _ = random.Read(part)
 			}
 			must(t, volume.Do(command, native.FUA, from+int64(x.at), part), volume.Do(native.Read, 0, from, got))

@@ -37,7 +37,8 @@ func write(t *testing.T, n *native.Node, minor int, at int64, word string) {
 func holds(t *testing.T, n *native.Node, minor int, at int64, word string) {
 	t.Helper()
 	read := block("?")
-	if do(t, n, minor, native.Read, at, read); !bytes.Equal(read, block(word)) {
+	do(t, n, minor, native.Read, at, read)
+	if !bytes.Equal(read, block(word)) {
 		t.Fatalf("%s has %.16q at %d, want %q", n.Name, read, at, word)
 	}
 }

@@ -220,7 +220,8 @@ func allDestroyed(events string) error {
 		if fresh := verb == "create" || verb == "exists"; !there[within] || there[key] == fresh {
 			return fmt.Errorf("out of order: %sin\n%s", line, events)
 		}
-		if there[key] = true; verb == "destroy" {
+		there[key] = true
+		if verb == "destroy" {
 			delete(there, key)
 		}
 	}

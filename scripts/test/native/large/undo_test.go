@@ -89,7 +89,8 @@ func (c undoCluster) longestWait(offsets []int64, do func()) (longest time.Durat
 	do()
 	stop()
 	writer.Wait()
-	if client.Close(); err != nil {
+	client.Close()
+	if err != nil {
 		c.b.Fatal(err)
 	}
 	return longest

@@ -78,7 +78,8 @@ func TestFencingOfAll(t *testing.T) {
 	// One status asks for the resources before their connections, so the first may have missed that I/O is frozen.
 	all("fenced peers", "connection:Connecting")
 	got := strings.Fields(a.Run("cat", "/run/fenced"))
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		t.Errorf("the handler ran for %v", got)
 	}
 }

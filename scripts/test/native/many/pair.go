@@ -118,7 +118,8 @@ func (n *node) follow() {
 			if !is && f[0] != "destroy" {
 				continue
 			}
-			if up[f[2]] = strings.Contains(s.Text(), "replication:Established"); !up[f[2]] {
+			up[f[2]] = strings.Contains(s.Text(), "replication:Established")
+			if !up[f[2]] {
 				delete(up, f[2])
 			}
 			select { // who reads wants the youngest

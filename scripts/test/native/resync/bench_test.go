@@ -182,7 +182,8 @@ func BenchmarkBesideWrites(b *testing.B) {
 				kib += measure(&beside)
 				target.Run("urbdadm", "pause-sync", r0)
 			}
-			if stop(); target.Figures(0).OutOfSync == 0 || len(alone) == 0 || len(beside) == 0 {
+			stop()
+			if target.Figures(0).OutOfSync == 0 || len(alone) == 0 || len(beside) == 0 {
 				b.Fatalf("the resync has ended too soon, or there were too few writes: %d and %d", len(alone), len(beside))
 			}
 			b.ReportMetric(0, "ns/op")

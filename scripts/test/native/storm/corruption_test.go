@@ -194,7 +194,8 @@ func (p *plot) decay(stop, ended chan struct{}) {
 		case <-time.After(corruptionEvery):
 		}
 		p.mu.Lock()
-		if p.watch(); p.r.IntN(4) == 0 {
+		p.watch()
+		if p.r.IntN(4) == 0 {
 			p.plant(oneOf(p.r, p.disks...))
 		}
 		p.mu.Unlock()
@@ -257,7 +258,8 @@ func (p *plot) meet(t trouble) {
 	if p.disks == nil {
 		return
 	}
-	if p.watch(); t.losesSums && !t.isApart {
+	p.watch()
+	if t.losesSums && !t.isApart {
 		p.hasLostCache = false
 		clear(p.crashedApart)
 	}

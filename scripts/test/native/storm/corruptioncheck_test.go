@@ -132,7 +132,8 @@ func (p *plot) judge(primary *native.Node, minor int, write writer, counts count
 	}
 	wrongBefore := 0
 	for _, b := range p.blocks {
-		if wrongBefore += min(1, len(b.wrongOn(disks))); b.corruption != nil && b.corruption.isRead {
+		wrongBefore += min(1, len(b.wrongOn(disks)))
+		if b.corruption != nil && b.corruption.isRead {
 			p.read(volume, b)
 		}
 	}

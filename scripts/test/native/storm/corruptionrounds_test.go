@@ -49,7 +49,8 @@ func (s *storm) writePlot(at int64, data []byte) error {
 // beginCorruption lets blocks rot in three of four rounds of a pair.
 func (s *storm) beginCorruption() {
 	s.t.Helper()
-	if s.isCorrupting = hasChecksums() && s.r.IntN(4) > 0; !s.isCorrupting {
+	s.isCorrupting = hasChecksums() && s.r.IntN(4) > 0
+	if !s.isCorrupting {
 		return
 	}
 	s.step("blocks are corrupted from now on")
