@@ -189,7 +189,7 @@ func TestExplorersStories(t *testing.T) {
 		}
 	}
 	if observed != len(checkedWithoutRule) {
-		t.Errorf("only %d of the %d stories of judgedWithoutRule are there", observed, len(checkedWithoutRule))
+		t.Errorf("only %d of the %d stories of checkedWithoutRule are there", observed, len(checkedWithoutRule))
 	}
 }
 

@@ -93,7 +93,7 @@ func TestUntrackedWritesHideEveryPosition(t *testing.T) {
 		s := follower
 		s.Resync = HasUntrackedWrites.If(!hasTracked)
 		if got := [...]bool{s.HasTracked(0), HaveEqualData(&s, &otherLine), MayClearBits(&follower, &s, 0)}; got != [...]bool{hasTracked, hasTracked, hasTracked} {
-			t.Errorf("for %v, IsSureOf, Alike and Forgets say %v, and each should say %v", s, got, hasTracked)
+			t.Errorf("for %v, HasTracked, Alike and Forgets say %v, and each should say %v", s, got, hasTracked)
 		}
 	}
 }

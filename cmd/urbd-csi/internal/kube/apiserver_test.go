@@ -143,13 +143,13 @@ func TestChartsRights(t *testing.T) {
 
 	t.Log("No needed guard can be evicted, and only one spare one.")
 	c.GuardTemplate = "urbd-csi-guard"
-	guard := func(holds map[string]decide.Hold) {
+	guard := func(holds map[string]decide.GuardClass) {
 		t.Helper()
 		p.await("the guards", func() error {
 			return c.Guard(ctx, func(map[string]decide.Guard) map[string]decide.Guard {
 				wanted := map[string]decide.Guard{}
 				for node, hold := range holds {
-					wanted[node] = decide.Guard{Hold: hold, Why: "A test says so."}
+					wanted[node] = decide.Guard{Class: hold, Why: "A test says so."}
 				}
 				return wanted
 			})
@@ -162,10 +162,10 @@ func TestChartsRights(t *testing.T) {
 		}
 		return c.EvictPod(ctx, controller.Pod{Namespace: "storage", Name: pods[node].Name, UID: string(pods[node].UID)})
 	}
-	guard(map[string]decide.Hold{"a": decide.Needed, "b": decide.Needed, "c": decide.Late, "d": decide.Needed})
+	guard(map[string]decide.GuardClass{"a": decide.Needed, "b": decide.Needed, "c": decide.Late, "d": decide.Needed})
 	p.run(`kubectl -n storage get pods -o name | xargs kubectl -n storage patch --subresource=status -p '{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}'`)
 	p.run("helm upgrade --set image.tag=next" + chart)
-	guard(map[string]decide.Hold{"a": decide.Spare, "b": decide.Spare, "c": decide.Late, "d": decide.Needed})
+	guard(map[string]decide.GuardClass{"a": decide.Spare, "b": decide.Spare, "c": decide.Late, "d": decide.Needed})
 	p.await("the first eviction", func() error { return evict("a") })
 	for _, node := range []string{"b", "c", "d"} {
 		if err := evict(node); !apierrors.IsTooManyRequests(err) {
@@ -173,9 +173,9 @@ func TestChartsRights(t *testing.T) {
 		}
 	}
 	t.Log("No budget wants more guards than it has, which is what kube-prometheus's KubePdbNotEnoughHealthyPods looks at.")
-	guard(map[string]decide.Hold{"b": decide.Needed, "c": decide.Late, "d": decide.Needed})
+	guard(map[string]decide.GuardClass{"b": decide.Needed, "c": decide.Late, "d": decide.Needed})
 	p.awaitScript(`test "$(kubectl -n storage get pdb urbd-csi-guard-needed -o 'jsonpath={.status.desiredHealthy} {.status.currentHealthy} {.status.disruptionsAllowed}')" = "3 3 0"`)
-	guard(map[string]decide.Hold{"b": decide.Spare})
+	guard(map[string]decide.GuardClass{"b": decide.Spare})
 	pods, has, err := c.readGuards(ctx)
 	if err != nil || len(has) != 1 || !has["b"].IsReady || pods["b"].Spec.Containers[0].Image != "urbd:next" {
 		t.Fatalf("the guards are %v (%v)", has, err)

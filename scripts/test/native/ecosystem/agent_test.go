@@ -26,7 +26,7 @@ func TestAgent(t *testing.T) {
 	n := pair(t, native.Options{}).Nodes[0]
 	act := func(action string, want int) {
 		t.Helper()
-		if o, err := n.Exec(patience, "", agent(action)...); err != nil || o.Status != want {
+		if o, err := n.Exec(timeout, "", agent(action)...); err != nil || o.Status != want {
 			t.Fatalf("%s: status %d, want %d: %v\n%s%s", action, o.Status, want, err, o.Stdout, o.Stderr)
 		}
 	}

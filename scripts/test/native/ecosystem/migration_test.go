@@ -47,7 +47,7 @@ func migrate(t *testing.T, o native.Options) {
 		fmt.Fprintf(monitor, "migrate -d tcp:%s:4444\n", to.node.Addr)
 		to.laps(t)
 		fmt.Fprintln(monitor, "quit")
-		from.Done(patience)
+		from.Done(timeout)
 		from.node.Await("one Primary", func(s *native.Status) bool { return s.Role == "Secondary" })
 		from = to
 	}
@@ -80,7 +80,7 @@ func startMachine(t *testing.T, c *native.Cluster, hop int, more ...string) mach
 func (m machine) laps(t *testing.T) {
 	t.Helper()
 	before := len(m.Log())
-	lab.Eventually(t, patience, "laps on "+m.node.Name, func() error {
+	lab.Eventually(t, timeout, "laps on "+m.node.Name, func() error {
 		said := m.Log()
 		if strings.Contains(said, "!") || !m.Running() {
 			t.Fatalf("the machine on %s has failed: %s", m.node.Name, said)

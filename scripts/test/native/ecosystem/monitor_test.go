@@ -26,7 +26,7 @@ func TestReadersOfProc(t *testing.T) {
 		"--path.procfs=/run/urbd-proc", "--collector.disable-defaults", "--collector.drbd")
 	look := func(status int, series ...string) {
 		t.Helper()
-		o, err := a.Exec(patience, "", "sh", "-c", "urbdsetup proc-drbd | /usr/lib/nagios/plugins/check_drbd -p - -d All")
+		o, err := a.Exec(timeout, "", "sh", "-c", "urbdsetup proc-drbd | /usr/lib/nagios/plugins/check_drbd -p - -d All")
 		if err != nil || o.Status != status {
 			t.Fatalf("check_drbd: %+v, %v; want status %d", o, err, status)
 		}
@@ -50,7 +50,7 @@ func TestDashboard(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}})
 	a := c.Nodes[0]
 	exporter := t.TempDir() + "/urbd-exporter"
-	a.RunFor(2*patience, "go", "build", "-C", inTree(t, "."), "-trimpath", "-o", exporter, "./cmd/urbd-exporter")
+	a.RunFor(2*timeout, "go", "build", "-C", inTree(t, "."), "-trimpath", "-o", exporter, "./cmd/urbd-exporter")
 	for _, n := range c.Nodes {
 		n.Start("exporter", exporter, "--listen", n.Addr+":9943")
 	}

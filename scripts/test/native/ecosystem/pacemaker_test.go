@@ -18,7 +18,7 @@ func TestPacemaker(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	c.Each(func(n *native.Node) {
 		n.WriteFile("/etc/corosync/corosync.conf", c.Expand(n.Run("cat", inTree(t, "testdata/ecosystem/corosync.conf"))))
-		n.StartDaemon(patience, "corosync", "corosync", "-f")
+		n.StartDaemon(timeout, "corosync", "corosync", "-f")
 		n.Start("pacemaker", "pacemakerd", "-V")
 	})
 	says(t, a, "Online: [ alpha beta ]", true, "crm_mon", "-1")

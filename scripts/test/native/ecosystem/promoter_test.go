@@ -52,7 +52,7 @@ func TestReactor_Itself(t *testing.T) {
 	metric(a, `drbd_resource_role="Primary"} 1`)
 
 	a.Daemon().Signal(syscall.SIGTERM)
-	a.Daemon().Done(patience)
+	a.Daemon().Done(timeout)
 	lab.Stays(t, 3*time.Second, "the peer waits for the next daemon", func() error {
 		_, err := b.Try("test", "!", "-e", "/run/the-service")
 		return err
@@ -72,11 +72,11 @@ func TestReactor_Itself(t *testing.T) {
 	says(t, a, "the-service", false, "ls", "/run")
 	holds(t, b, native.Minor(1, 0), 0, "before")
 	write(t, b, native.Minor(1, 0), 0, "after")
-	a.Mend()
+	a.Reconnect()
 	c.InSync()
 
 	reactors[1].Signal(syscall.SIGTERM)
-	reactors[1].Done(patience)
+	reactors[1].Done(timeout)
 	b.Run("drbdsetup", "secondary", "r0")
 	says(t, a, "the-service", true, "ls", "/run")
 	holds(t, a, native.Minor(0, 0), 0, "after")
