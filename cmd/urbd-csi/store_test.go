@@ -118,7 +118,7 @@ func (s *site) holdStore(pattern string) (await, release func()) {
 	return await, func() { check(s.t, os.Remove(s.dir+"/held")) }
 }
 
-// These are the runs that write and read the data of a state.
+// These are the runs that write and read the data of a backup.
 const writingData, readingData = `backup*urbd-data=*`, `mount*`
 
 // expectEmptyStore wants no snapshot and no data in the repository of any volume, and no entry in the register.

@@ -140,7 +140,7 @@ func TestSuccessorOfAStuckDaemonFails(t *testing.T) {
 	}
 }
 
-// The door knows whom it lets in, and answers who comes too late.
+// The upgrade socket checks who connects, and still answers a request that comes too late.
 func TestUpgradeServer(t *testing.T) {
 	d := testDaemon(t)
 	x, err := listenForUpgrades(d, func() {}, &resources{})

@@ -11,7 +11,7 @@ import (
 )
 
 // show prints the configuration that the daemon has, as text that urbdadm reads
-// back (adjust lives on it) or as JSON.
+// back (adjust depends on that) or as JSON.
 func show(t *tool, c *call) int {
 	name := c.id.ResourceName
 	if name == "all" {

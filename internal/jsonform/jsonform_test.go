@@ -26,7 +26,7 @@ var sample = struct {
 	Raw        jsontext.Value
 }{Empty: []int{}, Map: map[string]int{"d": 4, "b": 2, "a": 1, "c": 3}, Took: time.Second, Text: "<\xff\u2028>", Raw: []byte(`{ "a": "<" }`)}
 
-// Earlier releases wrote with encoding/json, so that package is the judge.
+// Earlier releases wrote with encoding/json, so that package is the reference.
 func TestTheFormIsThatOfEarlierReleases(t *testing.T) {
 	for _, isIndented := range []bool{false, true} {
 		var got, want bytes.Buffer

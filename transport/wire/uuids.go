@@ -14,7 +14,7 @@ type UUIDs struct {
 	Flags     uint64    // UUIDFlag*
 }
 
-// Flags of UUIDs and UUIDs110, UUID_FLAG_*; those after SkipInitialSync from
+// Flags of UUIDs and UUIDs110, UUID_FLAG_*; those after UUIDFlagSkipInitialSync from
 // level 110 on.
 const (
 	UUIDFlagDiscardMyData     = 1 << 0

@@ -71,7 +71,7 @@ func (w World) ahead(v *volume.Volume) (nodes []string) {
 	return nodes
 }
 
-// Overtaken returns what has to take the place of a Secret which is older than the nodes' word, or nil.
+// Overtaken returns what has to replace a Secret that is older than the nodes' record, or nil.
 func (w World) Overtaken(v *volume.Volume) *volume.Volume {
 	if v.Phase == volume.Deleting {
 		return nil

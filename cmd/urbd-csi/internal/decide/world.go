@@ -41,7 +41,7 @@ type Node struct {
 
 	Report   *volume.Report   // It is nil if the agent does not answer.
 	Findings *volume.Findings // It is nil if the agent has not been asked, or is too old for that.
-	// Refuses says that the machine lives, and that no agent listens there. That is so while its pod is replaced.
+	// Refuses says that the machine is up, and that no agent listens there. That is so while its pod is replaced.
 	Refuses   bool
 	Silence   string // Why Report is nil.
 	Declines  bool   // The agent has answered with an error, which is in Silence.

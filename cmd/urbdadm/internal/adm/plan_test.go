@@ -43,7 +43,7 @@ func TestSlotsFor(t *testing.T) {
 	}
 }
 
-// drbdadm is the judge of which commands need a disk. It skips such a resource under "all".
+// drbdadm is the reference for which commands need a disk. It skips such a resource under "all".
 func TestCommandsThatNeedADisk(t *testing.T) {
 	t.Setenv("__DRBD_NODE__", "gamma")
 	for _, name := range []string{"create-md", "invalidate", "resize", "attach", "wipe-md", "dump-md", "apply-al", "disk-options", "get-gi"} {

@@ -24,7 +24,7 @@ const (
 	numStages
 )
 
-// label is what adjust-with-progress calls a stage.
+// stageLabel is what adjust-with-progress calls a stage.
 var stageLabel = [numStages]string{"create res", "adjust res", "prepare disk", "prepare disk", "adjust net",
 	"prepare net", "prepare net", "adjust net", "adjust net", "adjust peer_devices", "adjust disk", "attempt to connect", "one by one"}
 
