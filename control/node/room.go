@@ -102,7 +102,7 @@ func (r *resource) zeroRoom(v *volume, b *bind.Backing, end unit.Sector) (*bind.
 	})
 }
 
-// awaitZeroing reports whether z has ended within patience of its start.
+// awaitZeroing reports whether z has ended within timeout of its start.
 func (r *resource) awaitZeroing(z *bind.Zeroing, timeout time.Duration) bool {
 	select {
 	case <-z.Ended:

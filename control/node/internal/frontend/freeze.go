@@ -21,7 +21,7 @@ type Freezer struct {
 
 // Freeze starts a helper process of the program self, and waits until the helper has frozen the file
 // systems of a block device. It gives up when ctx ends, or with ErrStalled if nothing was written for as
-// long as patience.
+// long as timeout.
 //
 // The Freezer is nil only if no helper was started. Otherwise the caller has to call Thaw, even after
 // an error, because the helper may still succeed.

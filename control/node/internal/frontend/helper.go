@@ -59,7 +59,7 @@ func (k *kernel) startHelper(ctx context.Context, command string, id int, timeou
 var ErrStalled = errors.New("nothing was written")
 
 // WhileWritten returns a context that ends with ErrStalled when the result of written has not changed for
-// as long as patience.
+// as long as timeout.
 func WhileWritten(ctx context.Context, timeout time.Duration, written func() (uint64, error)) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {

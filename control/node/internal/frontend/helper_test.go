@@ -12,7 +12,7 @@ func TestWhileWritten(t *testing.T) {
 	const timeout = 40 * time.Millisecond
 	written := uint64(0)
 	ctx, cancel := WhileWritten(t.Context(), timeout, func() (uint64, error) {
-		if written < 60 { // That takes three times patience.
+		if written < 60 { // That takes three times the timeout.
 			written++
 		}
 		return written, nil
