@@ -18,11 +18,11 @@ func TestBackupIsChecked(t *testing.T) {
 		says   string
 	}{
 		"fresh":         {func(*farcopy.Backup) {}, nil, "in far:/b is 20 s old. beta has sent it."},
-		"wrong clock":   {func(b *farcopy.Backup) { b.Status.Newest = now.Add(time.Minute) }, []Kind{BackupOld}, "No state"},
+		"wrong clock":   {func(b *farcopy.Backup) { b.Status.Newest = now.Add(time.Minute) }, []Kind{BackupOld}, "No backup"},
 		"old":           {func(b *farcopy.Backup) { b.Status.Newest = now.Add(-6 * time.Minute) }, []Kind{BackupOld}, "One is due every 30s"},
 		"daily":         {func(b *farcopy.Backup) { b.Seconds, b.Status.Newest = 86400, now.Add(-30*time.Hour) }, nil, "beta has sent it"},
 		"first":         {func(b *farcopy.Backup) { b.Status = farcopy.Status{Since: now, IsSending: true} }, []Kind{BackupOld}, "is known in far:/b. This node is sending one."},
-		"never":         {func(b *farcopy.Backup) { b.Status.Newest = time.Time{} }, []Kind{BackupOld}, "No state"},
+		"never":         {func(b *farcopy.Backup) { b.Status.Newest = time.Time{} }, []Kind{BackupOld}, "No backup"},
 		"damaged":       {func(b *farcopy.Backup) { b.Status.Damaged = 2 }, nil, "are damaged"},
 		"error":         {func(b *farcopy.Backup) { b.Status.Error = "ssh has failed" }, []Kind{BackupFails}, "ssh has failed."},
 		"no unit":       {func(b *farcopy.Backup) { b.IsRunning, b.Status = false, farcopy.Status{} }, []Kind{BackupFails, BackupOld}, "does not run"},

@@ -124,7 +124,7 @@ func TestEvaluate(t *testing.T) {
 			Warning, "no-primary", []string{"Taking over is not safe while beta may still write"}},
 		{"a whole cluster depends on one node", 3, func(s scene) { s.onBeta.Facts.Decisive = true }, Warning, "no-fail-over", []string{"would lose quorum with beta"}},
 		{"the options make it depend on each", 3, func(s scene) { s.onBeta.Facts.Decisive, s.Opts.Quorum = true, genl.QuorumAll }, OK, "", []string{"losing beta stops I/O"}},
-		{"votes could not be stored", 3, func(s scene) { s.Facts.VotesUnwritable = "it is read-only" }, Warning, "votes-unwritable", []string{"could not store its vote for a fail-over"}},
+		{"votes could not be stored", 3, func(s scene) { s.Facts.VotesUnwritable = "it is read-only" }, Warning, "votes-unwritable", []string{"could not store its vote for a failover"}},
 		{"two other disks may be small", 3, func(s scene) {
 			s.disk.Facts.Room, s.onBeta.Facts.Room, s.onGamma.Facts.Room = 600*mib, 512*mib, 512*mib
 		},
