@@ -26,7 +26,8 @@ import (
 // diverged (copiesOfTarget).
 
 const (
-	// questionTimeout is for how long a read waits for one answer. A peer is not asked again until its late answer has come.
+	// questionTimeout is for how long a read waits for one answer. A peer is not asked again until its late answer has
+	// come.
 	questionTimeout = 2e9
 	// idOfQuestions is set in the block id of a question, beside idOfComparisons.
 	idOfQuestions = 1 << 61
@@ -92,13 +93,14 @@ func (d *Device) blocksWhere(first, mask uint64, meets func(unit.Bit) bool) (tho
 
 func (p *PeerDevice) isOwed(bit unit.Bit) bool { return p.slot >= 0 && p.marks().Has(bit) }
 
-// isSureToGet reports whether a block will be copied to the peer. A bit is dropped without a copy if the stamps of the two disks
-// turn out equal, which they cannot after an attach.
+// isSureToGet reports whether a block will be copied to the peer. A bit is dropped without a copy if the stamps of the
+// two disks turn out equal, which they cannot after an attach.
 func (p *PeerDevice) isSureToGet(bit unit.Bit) bool {
 	return p.isOwed(bit) && (p.repl.IsSource() || p.dev.divergence.IsOfAttach)
 }
 
-// canBeOwedMore reports whether the peer is away, and a resync with it is due that would also bring a block which is marked now.
+// canBeOwedMore reports whether the peer is away, and a resync with it is due that would also bring a block which is
+// marked now.
 func (p *PeerDevice) canBeOwedMore() bool {
 	return p.dev.divergence.IsOfAttach && p.repl == state.Off && p.slot >= 0 && p.weight() > 0
 }
@@ -120,9 +122,10 @@ func (p *PeerDevice) cleanCopies(unverified compare.Unverified) uint64 {
 	})
 }
 
-// resyncKnowsAllDifferences reports whether a resync with the peer runs, and the disks are equal wherever neither node has a
-// bit. The resync itself relies on that, because the target becomes UpToDate with those blocks as they are. A write of a
-// third node is marked only some time after it has missed a disk, but until then it counts as under way (isBeingWritten).
+// resyncKnowsAllDifferences reports whether a resync with the peer runs, and the disks are equal wherever neither node
+// has a bit. The resync itself relies on that, because the target becomes UpToDate with those blocks as they are. A
+// write of a third node is marked only some time after it has missed a disk, but until then it counts as under way
+// (isBeingWritten).
 func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 	if !p.repl.Syncing() || p.slot < 0 {
 		return false
@@ -135,13 +138,14 @@ func (p *PeerDevice) resyncKnowsAllDifferences() bool {
 	return source == state.UpToDate && target == state.Inconsistent
 }
 
-// copiesOfTarget returns the unverified blocks of which the target of our resync has a copy that may take the place of ours.
-// Every third disk has to be sure to get that copy too. There are two exceptions for a block that the resync is going to overwrite:
+// copiesOfTarget returns the unverified blocks of which the target of our resync has a copy that may take the place of
+// ours. Every third disk has to be sure to get that copy too. There are two exceptions for a block that the resync is
+// going to overwrite:
 //
 //   - We have diverged from the target as the Primary. Each write that was under way then counts as a change, so the
 //     two copies can differ only by damage.
-//   - mayMark is true, and the block can still be marked toward the third disk. If that disk takes its resync from the target
-//     instead, it gets the block from there.
+//   - mayMark is true, and the block can still be marked toward the third disk. If that disk takes its resync from the
+//     target instead, it gets the block from there.
 func (p *PeerDevice) copiesOfTarget(unverified compare.Unverified, mayMark bool) uint64 {
 	d := p.dev
 	isSource := p.repl.IsSource() || p.repl == state.Established && d.c.inUse() // The offer of a Primary may be yet to come.
@@ -206,8 +210,8 @@ func (c *Core) onQuestion(ev *Event) {
 	c.ask(vol, q)
 }
 
-// oweToThirdDisks marks the blocks that the target's data may replace toward each third disk. It reports whether bits are being
-// stored, which has to end before a block is replaced.
+// oweToThirdDisks marks the blocks that the target's data may replace toward each third disk. It reports whether bits
+// are being stored, which has to end before a block is replaced.
 func (q *question) oweToThirdDisks() bool {
 	d := q.p.dev
 	if q.p.copiesOfTarget(compare.Unverified{First: q.First, Blocks: q.Counts}, true) != q.Counts {

@@ -85,7 +85,8 @@ func (p *PeerDevice) compareAtDivergence() likeness {
 	ours := p.dev.divergence.Moment
 	said, isHeard := p.dev.gens.Heard(int(p.conn.peer))
 	lacksWrites := p.cacheIsSuspect && ours.HasCache && (ours.Writer|p.dev.divergence.LostAsPrimary)&p.conn.node() == 0
-	// Our bits count from an older generation if the peer has got the name of ours without its data, as at the start of a resync.
+	// Our bits count from an older generation if the peer has got the name of ours without its data, as at the start of
+	// a resync.
 	wasBehind := p.gen().Bitmap != 0 && plainGen(p.gen().Bitmap) != ours.Generation
 	if isHeard && p.dev.divergence.IsKnown() && plainGen(said.Current) == ours.Generation && said.Flags&uuid.FlagInconsistent == 0 && !lacksWrites && !wasBehind {
 		return wasAlike

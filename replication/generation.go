@@ -41,7 +41,7 @@ func (d *Device) syncHeld(then func(ok bool)) {
 	d.syncAndRelease(then)
 }
 
-// syncAndRelease writes the superblock for which Lineage.BeginStoring has held the writes.
+// syncAndRelease writes the superblock for which Tracker.BeginStoring has held the writes.
 func (d *Device) syncAndRelease(then func(ok bool)) {
 	d.store.Sync(func(ok bool) {
 		d.gens.EndStoring()
@@ -147,8 +147,8 @@ func (p *PeerDevice) contactLost() {
 	}
 }
 
-// beginGenerationForDisklessPrimary begins a generation if the peer is a Primary without a disk, whose writes therefore reach only
-// our disk. A peer that has just connected may still refuse our data, so the caller waits until it says that
+// beginGenerationForDisklessPrimary begins a generation if the peer is a Primary without a disk, whose writes therefore
+// reach only our disk. A peer that has just connected may still refuse our data, so the caller waits until it says that
 // it is Connected.
 func (p *PeerDevice) beginGenerationForDisklessPrimary(promoted bool) {
 	d, n := p.dev, p.conn

@@ -334,9 +334,9 @@ func (p *PeerDevice) tellInSync(at unit.Sector) {
 	}
 }
 
-// tellKernelTargets is called when a resync from this peer writes a block. It reports that block to each kernel that has our
-// bitmap already, because a target asks only for the blocks that it knows of. A kernel does not decline an offer when our
-// disk ceases to be UpToDate, so the offer may outlast this resync. Mirrors the end of recv_resync_read.
+// tellKernelTargets is called when a resync from this peer writes a block. It reports that block to each kernel that
+// has our bitmap already, because a target asks only for the blocks that it knows of. A kernel does not decline an
+// offer when our disk ceases to be UpToDate, so the offer may outlast this resync. Mirrors the end of recv_resync_read.
 func (p *PeerDevice) tellKernelTargets(r *peerReq) {
 	for q := range p.dev.members() {
 		if q != p && q.conn.decidesResyncsItself() && q.conn.usable() && q.repl.IsSource() {

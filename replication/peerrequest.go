@@ -71,7 +71,7 @@ type peerReq struct {
 	bytes      uint32
 	id         uint64 // The block_id to echo in the answer.
 	dagtag     uint64 // The dagtag of a write that other nodes get too, or 0.
-	crashDirty uint64 // For a resync request of ours: see DiskIO.Guessed.
+	crashDirty uint64 // For a resync request of ours: see DiskIO.CrashDirty.
 	epoch      uint32 // The serial number of its receive epoch.
 	askedAt    int64  // When we made this request of a resync or verify, Event.Now.
 	buf        BufID

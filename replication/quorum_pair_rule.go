@@ -179,7 +179,8 @@ func (c *Core) fenceable() (set nodes.Set) {
 	return set
 }
 
-// promotionConnectTimeout is how long a promotion waits for a peer that it needs, in ns. Scripts run primary right after up.
+// promotionConnectTimeout is how long a promotion waits for a peer that it needs, in ns. Scripts run primary right
+// after up.
 const promotionConnectTimeout = 2e9
 
 // awaitsPeers reports whether the pair's rule needs a peer that may be about to connect. A failover by the fence-peer
@@ -194,8 +195,8 @@ func (c *Core) awaitsPeers() bool {
 	})
 }
 
-// outdateFencedPeers is part of a promotion that has passed the pair's rule, or was forced. It takes the absent disks under a
-// fencing policy for Outdated, since I/O would otherwise wait for a handler that nothing runs.
+// outdateFencedPeers is part of a promotion that has passed the pair's rule, or was forced. It takes the absent disks
+// under a fencing policy for Outdated, since I/O would otherwise wait for a handler that nothing runs.
 func (d *Device) outdateFencedPeers(s *resource.State) {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.obeysPairRule() && d.c.fenceable()&p.conn.node() != 0 {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// spindle is a disk that does one thing at a time, below a flushPredictor. As in Linux, a write with FUA is a write and then a
-// flush, and all who wait while a flush is under way share the next one. An application's flush is that of a peer, which
-// first waits for the writes that were sent before it.
+// spindle is a disk that does one thing at a time, below a flushPredictor. As in Linux, a write with FUA is a write and
+// then a flush, and all who wait while a flush is under way share the next one. An application's flush is that of a
+// peer, which first waits for the writes that were sent before it.
 type spindle struct {
 	flushPredictor
 	write, flush int64
@@ -84,7 +84,8 @@ func (s *spindle) commits(n int64) int64 {
 	return (s.now - began) / n
 }
 
-// Without FUA such a commit waits for the writes of all the others three times: behind them, for their end, and with its flush.
+// Without FUA such a commit waits for the writes of all the others three times: behind them, for their end, and with
+// its flush.
 func TestCommitsBesideWritersOnASpinningDisk(t *testing.T) {
 	const write, flush = 6e6, 8e6
 	for _, writers := range []int64{4, 12, 32} {

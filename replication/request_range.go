@@ -25,7 +25,8 @@ const (
 	smallestTurn = unit.SectorsPerExtent
 	largestTurn  = 256 * smallestTurn
 
-	// One transaction of the activity log brings in this much. A larger turn is a multiple, so that no transaction is half empty.
+	// One transaction of the activity log brings in this much. A larger turn is a multiple, so that no transaction is
+	// half empty.
 	transactionTurn = actlog.MaxUpdates * smallestTurn
 
 	// A turn is meant to take sharedTurn ns while there are other requests, and loneTurn ns if none has come for that
@@ -90,9 +91,9 @@ func (d *Device) pieceOf(r *Request, room unit.Sector) uint32 {
 	return uint32((min(end, r.end()) - r.sector).Bytes())
 }
 
-// largestRange returns how many bytes of a discard or of zeroes all peers take in one packet. A peer that is away counts
-// too if we know it, because a request may be kept for it. For zeroes an unknown peer counts as well; the limit for discards
-// that the block device has announced already allows for such a peer.
+// largestRange returns how many bytes of a discard or of zeroes all peers take in one packet. A peer that is away
+// counts too if we know it, because a request may be kept for it. For zeroes an unknown peer counts as well; the limit
+// for discards that the block device has announced already allows for such a peer.
 func (c *Core) largestRange(op Op) uint32 {
 	most := uint32(math.MaxUint32)
 	for _, n := range c.connections() {

@@ -470,8 +470,8 @@ func (p *PeerDevice) noteIfThrough() {
 	}
 }
 
-// sourceReportedMissedWrites reports whether our resync source has told us of every write of a third node that reached the source
-// but not us, and has itself every such write that reached us. The resync cannot end earlier.
+// sourceReportedMissedWrites reports whether our resync source has told us of every write of a third node that reached
+// the source but not us, and has itself every such write that reached us. The resync cannot end earlier.
 func (p *PeerDevice) sourceReportedMissedWrites() bool {
 	w := p.exchange()
 	for q := range p.dev.members() {
@@ -534,7 +534,7 @@ func (p *PeerDevice) askFlushAgain() {
 }
 
 // This part applies the option resync-without-replication, under which a Primary keeps its writes from the target. A
-// target does not end a resync before it hears that it gets the writes again (standing.Feeds).
+// target does not end a resync before it hears that it gets the writes again (peerreport.Feeds).
 
 // beginWithholding is called when a resync begins with us as its source. It starts to withhold writes if the
 // target allows that and much is left to do.

@@ -22,7 +22,7 @@ import (
 // With c-min-rate 0 the resync never waits. This takes the place of drbd_rs_should_slow_down.
 //
 // All that holds where the configuration names a rate. An automatic resync measures instead how much it
-// delays the applications, and serves as many requests at a time as syncrate.Courtesy allows. It also uses
+// delays the applications, and serves as many requests at a time as syncrate.Throttle allows. It also uses
 // the pauses of applications that make regular ones.
 //
 // A c-min-rate other than the default replaces both ways. It then means what it means in DRBD: beside
@@ -51,7 +51,7 @@ type pace struct {
 
 	throttle   syncrate.Throttle // How much an automatic resync may do beside the applications.
 	pause      int64             // The applications have lately paused for at least so many ns between two requests.
-	watchUntil int64             // Until then the requests of the applications are measured for courtesy.
+	watchUntil int64             // Until then the requests of the applications are measured for the throttle.
 }
 
 // watching reports whether the volume is the source of an automatic resync.

@@ -23,7 +23,7 @@ func TestWriteWaitsForAnswer(t *testing.T) {
 	r.request(OpWrite, 2, 8, 4096)
 	r.promote()
 	if !slices.Equal(r.accessQueries, []AccessQuery{{Write: true}}) || r.d().admission.n != 2 {
-		t.Fatalf("knocks %v, %d requests wait", r.accessQueries, r.d().admission.n)
+		t.Fatalf("queries %v, %d requests wait", r.accessQueries, r.d().admission.n)
 	}
 	r.command(Command{Kind: CmdAdmit})
 	if r.d().admission.n != 0 || r.last(wire.PData) == nil {
@@ -40,7 +40,7 @@ func TestRefusedWriteLeavesRead(t *testing.T) {
 	r.command(Command{Kind: CmdBeginReading})
 	r.command(Command{Kind: CmdAdmit})
 	if !slices.Equal(r.accessQueries, []AccessQuery{{Write: true}, {}}) || !slices.Equal(r.done, []Completion{{Tag: 1, Errno: errIO}, {Tag: 2}}) {
-		t.Errorf("knocks %v, completed %v", r.accessQueries, r.done)
+		t.Errorf("queries %v, completed %v", r.accessQueries, r.done)
 	}
 	if rv := r.p().grant(twopc.Request{Want: twopc.WantPrimary}); rv != state.SSPrimaryReader {
 		t.Errorf("the peer's promotion beside a reader: %v", rv)
@@ -97,7 +97,7 @@ func TestConsentWaitsForOpeners84(t *testing.T) {
 			}
 			for i, answer := range x.answers {
 				if r.last(wire.PStateChgReply) != nil || len(r.accessQueries) != i+1 || r.accessQueries[i] != (AccessQuery{Promotion: true, Peer: rigPeer}) {
-					t.Fatalf("before answer %d: reply %v, knocks %v", i, r.last(wire.PStateChgReply), r.accessQueries)
+					t.Fatalf("before answer %d: reply %v, queries %v", i, r.last(wire.PStateChgReply), r.accessQueries)
 				}
 				r.command(Command{Kind: CmdOpeners, Peer: rigPeer, Openers: answer})
 			}
@@ -129,7 +129,7 @@ func TestConsentWithTwoPrimaries(t *testing.T) {
 	r.c.cfg.AskOpeners = true
 	r.data(promotionRequest84())
 	if len(r.accessQueries) != 0 || r.n().role != state.Primary {
-		t.Errorf("knocks %v, the peer is %v", r.accessQueries, r.n().role)
+		t.Errorf("queries %v, the peer is %v", r.accessQueries, r.n().role)
 	}
 }
 

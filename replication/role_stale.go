@@ -9,8 +9,8 @@ import "github.com/urbd/urbd/replication/state"
 // users' caches are older than the volume. The users are then stale, and the node is not promoted until they have all
 // gone.
 
-// secondaryUsers is what the core knows of the applications that have a volume of a Secondary open. The zero value says that
-// there are none.
+// secondaryUsers is what the core knows of the applications that have a volume of a Secondary open. The zero value says
+// that there are none.
 type secondaryUsers struct {
 	exist     bool
 	staleness Staleness

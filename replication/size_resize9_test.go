@@ -37,8 +37,8 @@ func TestResizeVoteWaitsForMove(t *testing.T) {
 	}
 }
 
-// A growth that the node has proposed by itself, and that waits for its next try, must not keep the disk from being measured.
-// The vote would have the old room, and the administrator's resize would succeed without a growth.
+// A growth that the node has proposed by itself, and that waits for its next try, must not keep the disk from being
+// measured. The vote would have the old room, and the administrator's resize would succeed without a growth.
 func TestResizeIsMeasuredWhileOwnGrowthWaits(t *testing.T) {
 	const size = 2 * twinBits * unit.SectorsPerBit
 	w := newNines(t)
