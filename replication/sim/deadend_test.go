@@ -144,9 +144,9 @@ func TestCurrentVoterRelaysNoDeadEnd(t *testing.T) {
 		s.primary(nD)
 		s.start(nC)
 		s.Run(5 * Second)
-		s.cues["P_STANDING"] = func() { s.failf("the idle nodes still send status reports") }
+		s.cues["P_PEER_REPORT"] = func() { s.failf("the idle nodes still send status reports") }
 		s.Run(Second)
-		delete(s.cues, "P_STANDING")
+		delete(s.cues, "P_PEER_REPORT")
 		s.secondary(nD)
 		s.givesUpTheDeadEnd(nA, nC)
 	}, besideAClientWithoutRecords...)

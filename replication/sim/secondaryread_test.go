@@ -58,7 +58,7 @@ func TestRecord_SecondaryReadsBesideASilentPeer(t *testing.T) {
 		clear(s.Cover)
 		s.Run(120 * Second)
 		s.never("sent P_VOTE")
-		s.never("sent P_STANDING")
+		s.never("sent P_PEER_REPORT")
 		s.do(nC, command{Kind: replication.CmdEndReading})
 	}, majority)
 }

@@ -270,7 +270,7 @@ func TestHighWaterMarksCostLittle(t *testing.T) {
 		clear(s.Cover)
 		s.Run(600 * Second)
 		for what := range s.Cover {
-			s.expect(!strings.Contains(what, "high-water marks") && !strings.Contains(what, "P_VOTE") && !strings.Contains(what, "P_TALLY"), "idle, and %s", what)
+			s.expect(!strings.Contains(what, "high-water marks") && !strings.Contains(what, "P_VOTE") && !strings.Contains(what, "P_AL_SEQ"), "idle, and %s", what)
 		}
 		s.are(state.UpToDate, nA, nB)
 	}, majority, clients(nC))

@@ -168,7 +168,7 @@ func (c sweepCase) play(log func(string)) (r result) {
 }
 
 // playWithFaults plays the story and counts its points: the moments at which a packet has arrived or a
-// request has been answered. Pings are no points, and neither is a P_STANDING, which only takes effect
+// request has been answered. Pings are no points, and neither is a P_PEER_REPORT, which only takes effect
 // with the P_STATE behind it.
 func (s *scene) playWithFaults(c sweepCase) (points int) {
 	last := int64(0)

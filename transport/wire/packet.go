@@ -32,7 +32,7 @@ const (
 //	block requests          Sector BlockID Size, Digest in P_CSUM_RS_REQUEST and P_OV_REPLY
 //	*_DAGTAG_*              Sector BlockID Size NodeID Dagtag, Digest in the CSUM and REPLY forms
 //	P_OUT_OF_SYNC, P_RS_DEALLOCATED    Sector Size
-//	P_LOOK, P_LOOK_REPLY    Sector BlockID Size Flags Digest
+//	P_COMPARE(_REPLY)       Sector BlockID Size Flags Digest
 //	P_BARRIER               Barrier
 //	P_BARRIER_ACK           Barrier SetSize
 //	P_CONFIRM_STABLE        BlockID (oldest) Youngest SetSize

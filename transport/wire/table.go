@@ -260,16 +260,16 @@ var (
 // These are not DRBD's, and not in its catalogue.
 var (
 	hello        = Row{"P_HELLO", Data, ScopeConnection, layoutHello, 0, 0, 0, false}
-	peerReport   = Row{"P_STANDING", Data, ScopeVolume, layoutPeerReport, 118, 0, 0, false}
+	peerReport   = Row{"P_PEER_REPORT", Data, ScopeVolume, layoutPeerReport, 118, 0, 0, false}
 	vote         = Row{"P_VOTE", Data | Control, ScopeVolume, layoutVote, 118, 0, 0, false}
-	alSeq        = Row{"P_TALLY", Data, ScopeVolume, layoutALSeq, 118, 0, 0, false}
+	alSeq        = Row{"P_AL_SEQ", Data, ScopeVolume, layoutALSeq, 118, 0, 0, false}
 	absence      = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, 0, true}
 	rsSplit      = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
 	found        = Row{"P_FOUND", Data, ScopeVolume, layoutFound, 0, 0, 0, true}
-	rsCrashDirty = Row{"P_RS_GUESSED", Data, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
+	rsCrashDirty = Row{"P_RS_CRASH_DIRTY", Data, ScopeVolume, layoutBlockAck, 0, 0, 0, true}
 	rsKept       = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, 0, true}
-	compare      = Row{"P_LOOK", Data, ScopeVolume, layoutCompare, 0, 0, 0, true}
-	compareReply = Row{"P_LOOK_REPLY", Data, ScopeVolume, layoutCompare, 0, 0, 0, true}
+	compare      = Row{"P_COMPARE", Data, ScopeVolume, layoutCompare, 0, 0, 0, true}
+	compareReply = Row{"P_COMPARE_REPLY", Data, ScopeVolume, layoutCompare, 0, 0, 0, true}
 	note         = Row{"P_NOTE", Data, ScopeConnection, layoutNote, 0, 0, 0, true}
 	intent       = Row{"P_WRITE_INTENT", Data, ScopeVolume, layoutBlockDesc, 118, 0, 0, true}
 	newSocket    = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, 0, true}

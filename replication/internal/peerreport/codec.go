@@ -9,11 +9,11 @@ import (
 
 // This file encodes a Report for the wire and for traces.
 
-// Size is the length of a P_STANDING's body in bytes. The body has the fields of a Report in their order, big-endian,
+// Size is the length of a P_PEER_REPORT's body in bytes. The body has the fields of a Report in their order, big-endian,
 // followed by zeroes that the receiver ignores.
 const Size = 96
 
-// Encode returns the body of a P_STANDING.
+// Encode returns the body of a P_PEER_REPORT.
 func (s *Report) Encode() []byte {
 	b := make([]byte, Size)
 	if _, err := binary.Encode(b, binary.BigEndian, s); err != nil {
@@ -22,7 +22,7 @@ func (s *Report) Encode() []byte {
 	return b
 }
 
-// Decode reads the body of a P_STANDING.
+// Decode reads the body of a P_PEER_REPORT.
 func Decode(b []byte) (s Report, err error) {
 	if _, err := binary.Decode(b, binary.BigEndian, &s); err != nil {
 		return s, fmt.Errorf("a body of %d bytes: %w", len(b), err)

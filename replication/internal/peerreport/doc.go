@@ -1,4 +1,4 @@
-// Package peerreport defines the status report that the nodes of a cluster send each other about a volume (P_STANDING).
+// Package peerreport defines the status report that the nodes of a cluster send each other about a volume (P_PEER_REPORT).
 // It also has what a node concludes from two reports: which disks have the same data, and which node resyncs which.
 //
 // DRBD's generations order disks that differ in answered writes. Two disks of one generation can still differ, by the
