@@ -114,7 +114,7 @@ type Copy struct {
 	IsUnreadable bool
 	Check        Check
 	IsHole       bool   // Only for Holes.
-	Digest       Digest // Only for Sums.
+	Digest       Digest // Only for Digests.
 }
 
 // Outcome says how a comparison has ended.

@@ -39,7 +39,8 @@ func NewChecksumCache(bytes int64) *ChecksumCache {
 	return &ChecksumCache{limit: bytes / checksum.BlockBytes}
 }
 
-// checksumMemory is one disk's part of a ChecksumCache. Like the payload buffers, it gets physical memory when it is first used.
+// checksumMemory is one disk's part of a ChecksumCache. Like the payload buffers, it gets physical memory when it is
+// first used.
 type checksumMemory struct {
 	cache *ChecksumCache
 	now   *int64

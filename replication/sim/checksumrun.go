@@ -15,8 +15,8 @@ import (
 
 // This file has the troubles and the final proof of runs with Options.Checksums.
 
-// corruptionLasts is for how long a block stays corrupt after it has failed its checksum. No repair can help if the only good copy
-// has been corrupted, and the repairs of a run rely on that copy.
+// corruptionLasts is for how long a block stays corrupt after it has failed its checksum. No repair can help if the
+// only good copy has been corrupted, and the repairs of a run rely on that copy.
 const corruptionLasts = 15 * Second
 
 // endCorruptionLater follows a mismatch. Many reads may meet one block, so it sets the timers at most once a second.

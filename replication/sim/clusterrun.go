@@ -86,7 +86,7 @@ const (
 	maxDeclined     = 1000 // More declined resync offers than this mean that a bitmap is sent over and over.
 )
 
-// RunCluster simulates one random run of a cluster. It ignores the options that are for pairs: Chapters, Looks, Mute,
+// RunCluster simulates one random run of a cluster. It ignores the options that are for pairs: Chapters, Steps, Mute,
 // Level, Cautious and KeepsCaches.
 func RunCluster(o Options) (l Result) {
 	s := newClusterRun(o)

@@ -50,7 +50,8 @@ func (d *Disk) addCorruption(from unit.Sector, data []uint64) {
 	}
 }
 
-// wouldSpreadCorruption reports whether a repair is about to copy corruption because no other copy can be read. It cannot know better.
+// wouldSpreadCorruption reports whether a repair is about to copy corruption because no other copy can be read. It
+// cannot know better.
 func (w *World) wouldSpreadCorruption(copies []compare.Copy, winner []uint64) bool {
 	isTolerated := slices.ContainsFunc(winner, isCorrupt) && !repair.Block{Copies: copies}.Differs()
 	if isTolerated {

@@ -131,11 +131,11 @@ func TestComparisonGivesWayToAWrite(t *testing.T) {
 		s.Run(Second / 10)
 		write := s.submit(nA, replication.OpWrite, 3)
 		s.Run(Second / 4)
-		s.expect(!write.Done, "the write has not waited for the look")
+		s.expect(!write.Done, "the write has not waited for the comparison")
 		s.Run(Second / 5)
 		s.expect(write.Done && write.Errno == 0, "the write has not succeeded within 450 ms")
 		s.Run(4 * Second)
-		s.expect(j.isDone && errors.Is(err, repair.ErrInterrupted), "the look ended with %v", err)
+		s.expect(j.isDone && errors.Is(err, repair.ErrInterrupted), "the comparison ended with %v", err)
 		s.vol(nB).disk.delay = nil
 	}, majority, withBadSectorRepair)
 }

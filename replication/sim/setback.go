@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/record"
 )
 
-// This file sets disks and votes back to older copies, as restoring the snapshot of a virtual machine does (rules
+// This file rolls disks and votes back to older copies, as restoring the snapshot of a virtual machine does (rules
 // DiskRollback and VoteCounter).
 
 // images are copies of the disks of one node.

@@ -33,7 +33,8 @@ func playApart(t *testing.T, story func(*stage), setups ...setup) {
 // hasThirdDisk reports whether C has a disk.
 func (s *stage) hasThirdDisk() bool { return len(s.Nodes) > 2 && !s.client(s.Nodes[nC]) }
 
-// corruptsUnverified corrupts the block without a checksum on the disk of n, and on a third disk, which then has nothing to say.
+// corruptsUnverified corrupts the block without a checksum on the disk of n, and on a third disk, which then has
+// nothing to say.
 func (s *stage) corruptsUnverified(n int) {
 	if s.hasThirdDisk() {
 		s.vol(nC).sums.forget(unverified)

@@ -9,7 +9,7 @@ import (
 )
 
 // This file has the exchange of offers. Each node that has data which a peer lacks offers a resync by sending its
-// bitmap; standing.Gives says when that is so. The peer accepts one offer at a time and declines the others. Only
+// bitmap; peerreport.ShouldResync says when that is so. The peer accepts one offer at a time and declines the others. Only
 // the target ends what was offered, so both nodes always know which resync a packet belongs to.
 
 // Source describes a peer that might give us a resync.

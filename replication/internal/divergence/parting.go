@@ -24,7 +24,7 @@ const (
 	maxExtents = 16384
 )
 
-// Moment is what a disk was when it was parted from others.
+// Moment is what a disk was when it diverged from others.
 type Moment struct {
 	Generation uint64
 	HasCache   bool      // It had lost no volatile cache, so applications may count on writes that they have not flushed.
@@ -49,7 +49,7 @@ type Divergence struct {
 	changed map[unit.Bit]*[extentBits / 64]uint64
 }
 
-// Begin notes that the disk is parted from some nodes now. An earlier divergence in the same generation stays.
+// Begin notes that the disk diverges from some nodes now. An earlier divergence in the same generation stays.
 func (p *Divergence) Begin(from nodes.Set, m Moment) {
 	if !p.IsKnown() || p.Generation != m.Generation {
 		*p = Divergence{Moment: m}
@@ -97,7 +97,7 @@ func (p *Divergence) Change(first, end unit.Bit) {
 	}
 }
 
-// IsUnchanged reports whether a block is as it was when the disk was parted from a node.
+// IsUnchanged reports whether a block is as it was when the disk diverged from a node.
 func (p *Divergence) IsUnchanged(node nodes.Set, bit unit.Bit) bool {
 	w := p.changed[bit/extentBits]
 	return p.apart&node != 0 && (w == nil || w[bit%extentBits/64]&(1<<(bit%64)) == 0)

@@ -188,8 +188,8 @@ func (m *Mirror) AwaitConfirmation(suspicion Suspicion, source uint8, now int64)
 	return m.AwaitConfirmationAgain(now)
 }
 
-// AwaitConfirmationAgain begins the wait of AwaitConfirmation anew when the kernel's own resync has ended, because the source cannot have
-// named it any earlier. It returns the end of that wait, or 0 if we are not waiting.
+// AwaitConfirmationAgain begins the wait of AwaitConfirmation anew when the kernel's own resync has ended, because the
+// source cannot have named it any earlier. It returns the end of that wait, or 0 if we are not waiting.
 func (m *Mirror) AwaitConfirmationAgain(now int64) int64 {
 	if m.source == 0 {
 		return 0

@@ -134,7 +134,7 @@ type Report struct {
 // before 0.6 neither send nor read them.
 type StoreFlags uint8
 
-// These are the flags of Memory.
+// These are the bits of StoreFlags.
 const (
 	AsksToStore StoreFlags = 1 << iota // The sender's quorum has to store the newest generation, because some disk may lack it.
 	WouldForget                        // The receiver asks for that, and the sender has not done it yet.

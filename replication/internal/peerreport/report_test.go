@@ -84,7 +84,7 @@ func TestUnstableSourceNeedsBothNodes(t *testing.T) {
 	}
 }
 
-// A new stamp begins at position 0, where Sure cannot lie below it. Only the flag shows the writes before it.
+// A new stamp begins at position 0, where TrackedUpTo cannot lie below it. Only the flag shows the writes before it.
 func TestUntrackedWritesHideEveryPosition(t *testing.T) {
 	follower := Report{Disk: state.UpToDate, Gen: 10, Stamp: Stamp{Line: 1}, Flags: Follows | Durable, Writers: 1}
 	otherLine := follower

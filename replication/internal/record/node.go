@@ -23,7 +23,7 @@ type Node struct {
 	counters   Counters
 	hasCounted bool // The vote's counter has been incremented since the start.
 
-	allowsRecord bool      // Facts.Fits of the last step.
+	allowsRecord bool      // Facts.AllowsRecord of the last step.
 	mesh         nodes.Set // Facts.Mesh of the last step.
 
 	without rule // Only the explorer sets this, to show that each safety rule is needed.

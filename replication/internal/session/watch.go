@@ -23,7 +23,7 @@ type watch struct {
 
 	leaseAskedAt   int64 // When the peer last asked for a lease, which it does while applications read.
 	sparedSince    int64 // The start of the last silence in which quorum needed the peer at its early deadline.
-	shortenedSince int64 // The start of the last silence in which Doubt was called.
+	shortenedSince int64 // The start of the last silence in which ShortenDeadline was called.
 	peerLeaves     bool
 
 	conflictAt    int64 // When the status reported a conflict in an epoch that it has not yet reported as stable, or 0.

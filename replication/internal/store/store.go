@@ -26,7 +26,7 @@ type Store struct {
 	nextLog         *LogOptions // The options of the log that is about to replace the present one, or nil.
 
 	spare          []uint64 // Memory for a larger bitmap.
-	savedShortages uint64   // What bm.Shortages returned at the last SaveMarks.
+	savedShortages uint64   // What bm.Shortages returned at the last CoarseMarksQueued.
 
 	// A volatile cache may have these. The log knows which writes of applications it may have.
 	resyncCached bool // A block that a resync has written or found equal, since the last flush before bitmap pages.
