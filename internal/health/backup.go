@@ -9,12 +9,12 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file judges the backup that "urbdadm backup --every" repeats.
+// This file checks the repeated backup of "urbdadm backup --every", and the snapshots.
 
 // Backup is what this node knows of the repeated backup.
 type Backup struct {
 	Folder string `json:"folder"`
-	Newest int64  `json:"newest,omitempty"` // The instant of the newest state in seconds since 1970, or 0 if none is known.
+	Newest int64  `json:"newest,omitempty"` // The time of the newest backup in seconds since 1970, or 0 if none is known.
 	Sender string `json:"sender,omitempty"`
 	Error  string `json:"error,omitempty"`
 }
@@ -48,7 +48,7 @@ func (j *checker) backup() {
 	j.ageOfBackup(b)
 }
 
-// snapshots is for a resource without a repeated backup. Otherwise the unit tells of damage.
+// snapshots reports damaged snapshots of a resource without a repeated backup. With one, its unit reports the damage.
 func (j *checker) snapshots() {
 	if len(j.DamagedSnapshots) == 0 {
 		return
@@ -59,7 +59,8 @@ func (j *checker) snapshots() {
 	j.add(f)
 }
 
-// isBackupAhead reports whether this node has good disks and quorum, and the place refuses it for a state that is ahead.
+// isBackupAhead reports whether this node has good disks and quorum, but the destination refuses its backups because it
+// has a backup with newer data.
 func isBackupAhead(b *farcopy.Backup) bool {
 	return b.IsRunning && b.Status.Ahead != "" && b.Status.Error != "" && !b.Status.IsUnfit
 }
@@ -77,7 +78,8 @@ func (j *checker) backupAhead(b *farcopy.Backup, f Finding) {
 	j.add(f)
 }
 
-// backupBeforeForce returns what has to follow any advice to force this node, with a space before it, or "".
+// backupBeforeForce returns the sentence that must follow any advice to force a promotion if the backup is newer than
+// this disk, with a leading space. Otherwise it returns "".
 func (j *checker) backupBeforeForce() string {
 	if j.Backup == nil || j.Backup.Status.Ahead == "" {
 		return ""

@@ -10,11 +10,12 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file explains the blocks that a disk cannot read, and says which of them the daemon mends.
+// This file reports unreadable and corrupt blocks, and says which of them the daemon repairs by itself.
 
 const blockBytes = 4096
 
-// badSectors judges what this node's disk has failed to read, or else what the last scrub could not read on any disk.
+// badSectors reports the blocks that this node's disk has failed to read, or else those that the last scrub could not
+// read on some disk.
 func (j *checker) badSectors(v *volume) {
 	if len(v.Unreadable()) > 0 {
 		j.unreadableHere(v)
@@ -24,10 +25,11 @@ func (j *checker) badSectors(v *volume) {
 	j.pastFaults(v)
 }
 
-// faultsShownFor is for how long a mended fault of a disk is a warning.
+// faultsShownFor is how long a repaired fault of a disk stays a warning.
 const faultsShownFor = 24 * time.Hour
 
-// pastFaults tells of the faults of this node's disk that are mended. They are a finding for a day, and then a note.
+// pastFaults reports the faults of this node's disk that have been repaired. They are a finding for a day, and then a
+// note.
 func (j *checker) pastFaults(v *volume) {
 	facts, disk := &v.Facts, "This node's disk "+v.Info.BackingDevPath
 	var counts string
@@ -128,7 +130,8 @@ func (j *checker) explainOnlyCopy(v *volume, f *Finding, offset uint64, isCorrup
 	}
 }
 
-// stallsAtBadSector reports whether a resync from this node has nothing left but what our disk cannot read.
+// stallsAtBadSector reports whether a resync from this node has nothing left to copy except blocks that this disk
+// cannot read.
 func (v *volume) stallsAtBadSector(p peer) bool {
 	var bytes uint64
 	for _, r := range v.Unreadable() {
@@ -138,7 +141,8 @@ func (v *volume) stallsAtBadSector(p peer) bool {
 	return bytes > 0 && isSource(p.Info.ReplState) && p.Info.ReplState.Syncing() && p.left() > 0 && p.left()<<9 <= bytes
 }
 
-// stepsToGiveUp names every copy that is left, and last the command that loses a block for good. Only an administrator can decide to run it.
+// stepsToGiveUp returns advice that names every remaining copy of a block, and last the command that zeroes the block.
+// Only an administrator can decide to run that.
 func (j *checker) stepsToGiveUp(v *volume, offset uint64, isCorrupt bool) string {
 	var asItIs string
 	if isCorrupt {
@@ -158,7 +162,8 @@ func contains(b control.ScrubBlocks, offset uint64) bool {
 	return offset >= b.Offset && offset < b.Offset+b.Bytes
 }
 
-// unreadableInScrub tells of the blocks that the last scrub has left unreadable. A disk's own list ends with a reboot.
+// unreadableInScrub reports the blocks that the last scrub has left unreadable. Unlike a disk's own list, the scrub's
+// survives a reboot.
 func (j *checker) unreadableInScrub(v *volume) {
 	blocks := j.leftByScrub(v, func(b control.ScrubBlocks) bool { return b.Unreadable != 0 && !b.Differs })
 	if len(blocks) == 0 {

@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// This file leaves one finding for each cause. Every check reports all that it sees, and names what would explain it.
-// A finding that another one explains is then dropped, and only raises the level and the risk of its cause.
+// This file reduces the findings to their root causes. Every check reports all that it sees, and names the findings
+// that would explain it. A finding that another one explains is dropped, and only raises the level and adds to the risk
+// of its cause.
 
-// A cause tells whether a finding is one.
+// A cause is a predicate that matches the findings which would explain another finding.
 type cause func(*Finding) bool
 
 func ofKind(kinds ...Kind) cause {
@@ -49,7 +50,7 @@ func causeOf(all []Finding, i int) int {
 	return -1
 }
 
-// rootOf returns the index of the first cause of all[i]. Findings that explain each other are both kept.
+// rootOf returns the index of the root cause of all[i]. Findings that explain each other are both kept.
 func rootOf(all []Finding, i int) int {
 	root := i
 	for range all {
@@ -80,7 +81,8 @@ func onlyCauses(all []Finding) (causes []Finding) {
 	return causes
 }
 
-// absorb makes a cause as bad as the worst of its consequences. A cause that is critical by itself says enough.
+// absorb merges the consequences of a cause into it, and raises its level to the worst of theirs. A cause that is
+// already critical does not get their effects added to its risk.
 func (f *Finding) absorb(consequences []Finding) {
 	saysEnough := f.Level == Critical
 	var effects, lastResorts []string

@@ -14,19 +14,19 @@ const (
 	Unknown Result = "unknown" // The check could not be made.
 )
 
-// A Check is one of the statements that OK stands for.
+// A Check is one of the conditions that must hold for a resource to be OK.
 type Check struct {
 	Name   string `json:"name"`
 	Result Result `json:"result"`
 	Text   string `json:"text"` // What holds if the check has passed.
 }
 
-// A checkRule makes a check. The check fails with a finding of one of the kinds.
+// A checkRule defines a Check. The check fails if there is a finding of one of the kinds.
 type checkRule struct {
 	name, text      string
 	kinds           []Kind
-	isUnknown       func(*checker) bool // It may be nil.
-	isNotApplicable func(*checker) bool // The resource has no use for the check. It may be nil.
+	isUnknown       func(*checker) bool // Reports that the check cannot be made. It may be nil.
+	isNotApplicable func(*checker) bool // Reports that the check does not apply to the resource. It may be nil.
 }
 
 func lacksFacts(j *checker) bool { return j.r.Facts.Unresponsive }

@@ -8,20 +8,21 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file tells how far the stored checksums protect this node's disk. None of that is a finding: a block without a
-// checksum is checked against another disk, and mostly gets one soon.
+// This file reports how much of this node's disk is covered by checksums. Gaps are a note and never a finding: a block
+// without a checksum is checked against another disk, and usually gets one soon.
 
 // Checksums are the figures of a disk that keeps checksums.
 type Checksums struct {
 	// IsCounting says that the daemon is still reading what the disk has. The next three fields are too low until then.
 	IsCounting bool   `json:"counting,omitempty"`
 	KnownBytes uint64 `json:"known-bytes"` // The blocks with data that have a checksum.
-	// PendingBytes is how much was written and has no checksum yet. After a crash or a new beginning it is an upper limit.
+	// PendingBytes is how much was written and has no checksum yet. After a crash or a reset of the checksums it is an
+	// upper bound.
 	PendingBytes uint64 `json:"unlearnt-bytes"`
 	// Share is KnownBytes out of the sum of both. Empty blocks need no checksum, so it is 1 for an empty volume.
 	Share      float64 `json:"share"`
 	Mismatches uint64  `json:"mismatches"` // How often a read has met a block that fails its checksum.
-	Repaired   uint64  `json:"mended"`     // How many such blocks were written again from another copy.
+	Repaired   uint64  `json:"mended"`     // How many such blocks were rewritten from another copy.
 	Damaged    uint64  `json:"damaged"`    // How many blocks of the checksums themselves were found damaged.
 }
 
@@ -68,7 +69,7 @@ func (j *checker) checksums(v *volume) {
 
 func (j *checker) backfillNote(v *volume) string {
 	switch {
-	case v.copies() == 1: // No other disk can know better.
+	case v.copies() == 1: // There is no other disk to compare with.
 	case !j.canScrub(v):
 		return "Beside kernel DRBD a block gets its checksum only when it is written or resynced."
 	case v.Info.DiskState != genl.UpToDate || len(v.goodPeers()) == 0:
@@ -77,7 +78,7 @@ func (j *checker) backfillNote(v *volume) string {
 	return "The daemon is doing so, and gives way to applications."
 }
 
-// stepsForUnrepairableBlock has a blank at its end.
+// stepsForUnrepairableBlock returns the advice for a corrupt block that has no good copy, with a trailing space.
 func (j *checker) stepsForUnrepairableBlock(v *volume, offset uint64) string {
 	return fmt.Sprintf("'urbdadm checksums %s --copy-out %d --to FOLDER' gives you its bytes as they are, and 'urbdadm checksums %[1]s --accept %[2]d' "+
 		"has the copy of one node served again. ", v.target(), offset)

@@ -5,9 +5,10 @@ import (
 	"strings"
 )
 
-// This file judges what the caller has found in the configuration file.
+// This file reports differences between the configuration file and the running resource. The caller has made the
+// comparison.
 
-// A Comparison holds a resource's section of the configuration against what runs. Its texts are full sentences.
+// A Comparison is the result of comparing a resource's configuration with what runs. Its texts are full sentences.
 type Comparison struct {
 	// WhyUnknown says why the comparison could not be made, or only in part.
 	WhyUnknown string
@@ -15,7 +16,7 @@ type Comparison struct {
 	IsAbsent bool
 	// Differences are those that "adjust" removes without touching a disk.
 	Differences []string
-	// OtherDisks are the differences for which "adjust" would let go of a disk that is attached.
+	// OtherDisks are the differences for which "adjust" would detach a disk that is attached.
 	OtherDisks []string
 	// MissingHandlers name the handlers that could not be run.
 	MissingHandlers []string

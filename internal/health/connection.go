@@ -33,7 +33,7 @@ func (j *checker) connections() {
 			absent = append(absent, c)
 		}
 	}
-	// Peers that need the same step share a finding. Those that only this node keeps away come first.
+	// Peers that need the same remedy share a finding. Those whose connection is StandAlone on this node come first.
 	slices.SortStableFunc(absent, func(a, b *control.Connection) int { return count(isStandAlone(b)) - count(isStandAlone(a)) })
 	for len(absent) > 0 {
 		first := absent[0]
@@ -49,7 +49,7 @@ func isStandAlone(c *control.Connection) bool { return c.Info.State == genl.Stan
 
 func reasonOf(c *control.Connection) string { return cmp.Or(c.Facts.Reason, c.Stats.Why) }
 
-// nextConnection judges what would keep the next connection to a peer from being made.
+// nextConnection checks for problems that would make the next connection to a peer fail.
 func (j *checker) nextConnection(c *control.Connection) {
 	name := c.Net.Name
 	if text := c.Stats.TLSWarning; text != "" {
@@ -71,7 +71,7 @@ func (j *checker) nextConnection(c *control.Connection) {
 	}
 }
 
-// paths judges a connection that is meant to use all its paths at once.
+// paths checks that a connection with load-balance-paths uses all its paths.
 func (j *checker) paths(c *control.Connection) {
 	var idle []string
 	for _, p := range c.Paths {
@@ -100,15 +100,15 @@ func InSplitBrain(r *control.Resource, c *control.Connection) bool {
 	return c.Info.State != genl.Connected && found && hasData
 }
 
-// WroteBesidePrimary reports whether this node has writes that the peer lacks, and has met that peer
-// as a Primary with nothing to keep it from writing. That is how most split brains show first: the
-// nodes refuse each other for their roles, before they compare their data.
+// WroteBesidePrimary reports whether this node has writes that the peer lacks, and has found that peer to be Primary
+// too, with neither quorum nor fencing to keep it from writing. Most split brains first show this way: the nodes refuse
+// each other because of their roles, before they compare their data.
 func WroteBesidePrimary(r *control.Resource, c *control.Connection) bool {
 	wrote := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Conf.Bitmap && p.Stats.Owed() > 0 })
 	return c.Info.State != genl.Connected && c.Facts.Cause == state.CauseTwoPrimaries && wrote && unguarded(r, c)
 }
 
-// unguarded reports whether neither quorum nor fencing keeps two nodes from writing apart.
+// unguarded reports whether neither quorum nor fencing keeps two nodes from writing while disconnected.
 func unguarded(r *control.Resource, c *control.Connection) bool {
 	const dontCare = 0
 	return r.Quorum() == genl.QuorumOff && c.Net.FencingPolicy == dontCare
@@ -151,7 +151,7 @@ func (j *checker) remedy(c *control.Connection) remedy {
 	return r
 }
 
-// notConnected is the finding of some peers that are away, and need the same step.
+// notConnected adds one finding for disconnected peers that need the same remedy.
 func (j *checker) notConnected(absent []*control.Connection) {
 	first := absent[0]
 	f := Finding{Kind: NotConnected, Level: Warning, Peer: first.Net.Name, Doing: "The daemon keeps trying to connect.", Risk: j.riskWithout(first)}
@@ -197,7 +197,8 @@ func (j *checker) howToReplace(absent []string) string {
 	return fmt.Sprintf("If %s is lost for good, give 'urbdadm apply %s' all nodes that the resource shall have, %s.", prose.List(absent, "or"), j.r.Name, arguments)
 }
 
-// isHeldByDisk reports whether a connection is not tried again, because a disk here has not finished what came over the last one.
+// isHeldByDisk reports whether a connection cannot be retried because a local disk has not completed the requests from
+// the previous connection.
 func (j *checker) isHeldByDisk(c *control.Connection) bool {
 	hangs := func(v *volume) bool { return milliseconds(v.Facts.DiskWaitsMs) >= RequestWarnAfter }
 	return c.Info.State > genl.StandAlone && c.Info.State < genl.Connecting && slices.ContainsFunc(j.volumes, hangs)

@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// IsDownForSmallDisk reports whether a connection cannot come up because a disk is too small. What we know of a
-// peer's disk counts only until the connection is tried again.
+// IsDownForSmallDisk reports whether a connection cannot come up because a disk is too small. What is known of a peer's
+// disk is valid only until the connection is tried again.
 func IsDownForSmallDisk(c *control.Connection) bool {
 	return c.Facts.Cause == state.CauseOwnDiskTooSmall || c.Info.State <= genl.Disconnecting && c.Facts.Cause == state.CausePeerDiskTooSmall
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
-// This file finds the losses of one node that the core believes quorum to outlast, and that it would not. The core counts
-// each vote that this node reaches. But a vote helps only if the node that needs it reaches the voter, if the voter can
-// store it, and if the voter is not lost together with the node. The peers tell that in their notes.
+// This file finds single-node failures that quorum would not survive, although the core believes it would. The core
+// counts every vote that this node can reach. But a vote helps only if the node that needs it can reach the voter, if
+// the voter can store it, and if the voter is not lost together with the failed node. The peers report these facts in
+// their notes.
 
-// A voter is a node of a volume, as far as its vote goes.
+// A voter is one node of a volume, with the facts that matter for its vote.
 type voter struct {
 	name     string
 	id       uint32
@@ -30,7 +31,7 @@ type voter struct {
 	hostsWitness bool
 }
 
-// voterSet has all nodes of a volume. This node is the first.
+// A voterSet has all nodes of a volume. This node is the first.
 type voterSet struct {
 	r      *control.Resource
 	voters []voter
@@ -60,7 +61,7 @@ func (e voterSet) areApart(a, b int) bool {
 }
 
 // hasQuorum reports whether the voter with the index leader would have quorum without the one with the index lost. With
-// isIdeal it disregards what the notes say.
+// isIdeal it assumes that every connected voter is usable, as the core does.
 func (e voterSet) hasQuorum(leader, lost int, isIdeal bool) bool {
 	var nodes []forecast.Node
 	for i, v := range e.voters {
@@ -92,7 +93,7 @@ func (e voterSet) survives(lost int, isIdeal bool) bool {
 	return hasPrimary || hasSuccessor
 }
 
-// isFatal reports whether it is due to what the notes say that the volume could not be used without a voter.
+// isFatal reports whether the loss of a voter would stop the volume only because other votes are unusable.
 func (e voterSet) isFatal(lost int) bool {
 	return e.r.Quorum() != genl.QuorumOff && e.voters[lost].isHere && !e.survives(lost, false) && e.survives(lost, true)
 }
@@ -125,7 +126,7 @@ func (e voterSet) brokenLinks() (links, servers []string) {
 	return links, servers
 }
 
-// obstacles describes all that makes a vote useless.
+// obstacles describes everything that makes a vote unusable.
 func (e voterSet) obstacles() []string {
 	all, _ := e.brokenLinks()
 	for _, v := range e.voters {
@@ -139,7 +140,7 @@ func (e voterSet) obstacles() []string {
 	return all
 }
 
-// harmOfUnusableVotes is the harm of losing this node while the other nodes could not use their votes.
+// harmOfUnusableVotes returns the harm of losing this node while the other nodes could not use their votes.
 func (v *volume) harmOfUnusableVotes(r *control.Resource) []Harm {
 	e := votersOf(r, v)
 	if !e.isFatal(0) {
@@ -153,7 +154,7 @@ func (v *volume) harmOfUnusableVotes(r *control.Resource) []Harm {
 	return []Harm{h}
 }
 
-// brokenPeerLinks judges the links between the peers. The other obstacles have findings of their own.
+// brokenPeerLinks reports broken links between the peers. The other obstacles have findings of their own.
 func (j *checker) brokenPeerLinks(v *volume, e voterSet, fatal []string) {
 	links, servers := e.brokenLinks()
 	if len(servers) == 0 || len(fatal) == 0 {

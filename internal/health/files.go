@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file tells of stored files that cannot be used.
+// This file reports stored files that are damaged.
 
 const riskOfDamagedFile = "What the file has said is lost. If nobody has edited it, the disk or the memory of this node may be failing."
 

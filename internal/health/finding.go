@@ -73,7 +73,7 @@ const (
 	RemovedNode       Kind = "removed-node"
 )
 
-// A Finding is one cause of trouble. Its texts are full sentences.
+// A Finding is one problem, with its risk and its remedy. Its texts are full sentences.
 type Finding struct {
 	Kind   Kind    `json:"kind"`
 	Level  Level   `json:"level"`
@@ -85,20 +85,22 @@ type Finding struct {
 	Doing  string   `json:"doing"` // What the daemon does about it.
 	Risk   string   `json:"risk"`
 	Next   string   `json:"next"` // What the administrator should do.
-	// Commands are the commands of Next that need no decision, in their order. None of them gives up an answered write or a good copy.
+	// Commands are those commands of Next that need no decision, in order. None of them discards an acknowledged write
+	// or a good copy.
 	Commands []Command `json:"commands"`
 	// Consequences are the kinds of the findings that were left out, because this one explains them.
 	Consequences []Kind `json:"consequences,omitempty"`
-	// SelfHealing is true if the finding goes away by itself.
+	// SelfHealing is true if the finding goes away without an administrator.
 	SelfHealing bool `json:"mending"`
-	// IsRecent is true if the finding tells of the last minutes, and its cause may be over.
+	// IsRecent is true if the finding is about events of the last minutes, whose cause may be over.
 	IsRecent bool `json:"lately,omitempty"`
-	// OfScrub is true if the finding tells what the last scrub has left. All connected nodes have the same one.
+	// OfScrub is true if the finding is about blocks that the last scrub has left unrepaired. All connected nodes
+	// report the same one.
 	OfScrub bool `json:"of-scrub,omitempty"`
 
-	causes []cause // What would explain this finding, with the likeliest first.
-	effect string  // What the finding that explains this one has to add to its risk.
-	// lastResort is what the finding that explains this one has to add to its advice.
+	causes []cause // The findings that would explain this one, the likeliest first.
+	effect string  // Text to add to the risk of the finding that explains this one.
+	// lastResort is text to add to the advice of the finding that explains this one.
 	lastResort string
 }
 
@@ -113,7 +115,7 @@ func Adm(node string, args ...string) Command {
 	return Command{Node: node, Args: append([]string{"urbdadm"}, args...)}
 }
 
-// IsReferral reports whether the command only asks another node for its judgement.
+// IsReferral reports whether the command only runs health on another node.
 func (c Command) IsReferral() bool { return len(c.Args) > 1 && c.Args[1] == "health" }
 
 // Advise sets the next step. The text is made from the commands, so a reader and a program are told the same.

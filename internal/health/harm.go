@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// A Harm is what a step would cost: I/O stops, or the only good copy is taken away.
+// A Harm is damage that a command or a shutdown would do, such as stopping I/O or taking away the only good copy.
 type Harm struct {
 	Resource string `json:"resource"`
 	Reason   string `json:"reason"`
@@ -43,8 +43,9 @@ func leaving(r *control.Resource, inOrder bool) (all []Harm) {
 	return all
 }
 
-// harmOfHiddenPrimary is the harm that cannot be ruled out while the Primary is known only through other nodes. When this node leaves
-// them, the Primary may have to change the record, and only the nodes that it reaches know whether it could store that.
+// harmOfHiddenPrimary returns the harm that cannot be ruled out while this node knows of the Primary only through other
+// nodes. When this node leaves, the Primary may have to change the record, and only the nodes that it reaches know
+// whether that change could be stored.
 func (v *volume) harmOfHiddenPrimary(r *control.Resource) []Harm {
 	hidden := v.names(func(p peer) bool { return !p.connected() && p.conn.Facts.LastRole == genl.RolePrimary })
 	isSeen := r.Info.Role == genl.RolePrimary || slices.ContainsFunc(v.peers, peer.primary)
@@ -111,13 +112,14 @@ func (v *volume) takesOnlyCopy(also string) []Harm {
 
 // takesQuorum is the harm of taking this node's vote away from the other nodes.
 func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
-	// A Primary may have quorum with our vote although we have none, because it reaches nodes that we do not.
+	// A Primary may have quorum with this node's vote even if this node has no quorum, because the Primary reaches
+	// other nodes.
 	isAtStake := r.Quorum() != genl.QuorumOff && v.Info.HasQuorum || slices.ContainsFunc(v.peers, peer.isPrimaryWithQuorum)
 	if !isAtStake || !slices.ContainsFunc(v.peers, peer.connected) {
 		return nil
 	}
 	primaries, away := v.names(peer.primary), v.names(func(p peer) bool { return !p.connected() })
-	// A node leaves with an Outdated disk, and so drops out of the count, only beside a Primary.
+	// A node becomes Outdated when it leaves, and so is excluded from quorum, only if there is a Primary.
 	survivesDown := v.Facts.OthersSurviveDown && len(primaries) > 0 || v.isSparedByPrimaries()
 	switch {
 	case slices.ContainsFunc(v.peers, peer.needsUs): // It may not reach the nodes that this one reaches.
@@ -138,7 +140,7 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	if len(away) > 0 {
 		h.Until = fmt.Sprintf("That lasts until %s connected again.", are(away))
 	}
-	if survivesDown && !v.Facts.OthersSurviveDown { // The Primary knows more than this node, and tells only of a node that leaves in order.
+	if survivesDown && !v.Facts.OthersSurviveDown { // The Primary knows more than this node, but reports only what an orderly shutdown would do.
 		h.Reason = fmt.Sprintf("This node cannot tell whether %s would keep quorum for %s if this node just vanished.", prose.List(primaries, "and"), v.target())
 	}
 	if survivesDown {

@@ -1,12 +1,15 @@
-// Package health judges a resource: what is wrong, what the daemon does about it, what is at risk
-// and what the administrator should do next. The judgement is a function of one snapshot, with no
-// I/O and no clock of its own, so that "urbdadm health", "status --watch" and the metrics agree.
+// Package health evaluates the state of a resource: what is wrong, what the daemon does about it, what is at risk, and
+// what the administrator should do next. The evaluation is a pure function of one snapshot, with no I/O and no clock of
+// its own, so that "urbdadm health", "status --watch" and the metrics agree.
 //
-//	daemon --tree.LoadFacts--> control.Resource --Judge--> Report
-//	                                            --MayStop, Harms--> what a step would cost
+//	daemon --package client--> control.Resource --Evaluate--> Report
+//	                                            --MayStop, HarmOf...--> what a command would cost
 //
-// Each check reports all that it sees. causes.go then leaves one finding for each cause, and checks.go lists what OK
-// stands for.
+// Each file checks one subject, and adds a Finding for every problem that it sees. causes.go then reduces the findings
+// to their root causes, and checks.go lists the conditions for OK.
+//
+// "The promise" is urbd's guarantee that no failover loses an acknowledged write. A volume has it while its nodes keep
+// a record.
 package health
 
 import (
@@ -52,10 +55,10 @@ func (l *Level) UnmarshalText(text []byte) error {
 const (
 	RequestWarnAfter     = 3 * time.Second  // A request that waits for so long is a warning.
 	RequestCriticalAfter = 10 * time.Second // A request that waits for so long is critical.
-	ResyncStallAfter     = 10 * time.Second // A resync that does not move for so long stands still.
+	ResyncStallAfter     = 10 * time.Second // A resync without progress for so long counts as stalled.
 )
 
-// A Report is the judgement of one resource, as this node sees it.
+// A Report is the health of one resource, as this node sees it.
 type Report struct {
 	Name    string   `json:"name"`
 	Level   Level    `json:"level"`
@@ -68,12 +71,12 @@ type Report struct {
 	GoodCopies int       `json:"good-copies"`
 	Findings   []Finding `json:"findings"` // The worst comes first.
 	Notes      []string  `json:"notes"`    // What is worth knowing, and is not wrong.
-	// Logged has the warnings of the daemon that put nothing at risk, and its errors that are long over.
+	// Logged has the daemon's warnings that put nothing at risk, and its old errors.
 	Logged []string `json:"logged,omitempty"`
 	Checks []Check  `json:"checks"`
 	// LastScrub is nil if no scrub has been complete.
 	LastScrub *LastScrub `json:"last-scrub,omitempty"`
-	// Backup is nil if this node repeats none.
+	// Backup is nil if this node has no repeated backup of the resource.
 	Backup *Backup `json:"backup,omitempty"`
 	// Symptoms has the worst level of each kind that was seen, also of those that Findings leaves out as consequences.
 	Symptoms map[Kind]Level `json:"-"`
@@ -92,7 +95,7 @@ type Volume struct {
 	Checksums *Checksums `json:"checksums,omitempty"`
 }
 
-// Context is what a snapshot does not say. The zero value is usable.
+// Context is the input of Evaluate that does not come from the daemon. The zero value is usable.
 type Context struct {
 	Node string    // The name of this node.
 	Now  time.Time // If it is zero, no scrub is overdue.
@@ -100,27 +103,28 @@ type Context struct {
 	PeerDisk func(resource, peer string, volume uint32) string
 	// IsPromiseConfigured reports whether the configuration file asks for the promise. It may be nil.
 	IsPromiseConfigured func(resource string) bool
-	// File holds the configuration against the resource. It is nil if the node has none, or the caller reads none.
+	// File compares the configuration with the running resource. It is nil if the node has no configuration, or the
+	// caller reads none.
 	File *Comparison
-	// DamagedFiles are the refusals of the files that this node stores for the resource.
+	// DamagedFiles are the errors from reading the files that this node stores for the resource.
 	DamagedFiles []error
 	// Service is nil if the resource has none on this node.
 	Service *Service
-	// IsInMaintenance says that a command such as rollback is at work on the resource, with or without a service.
+	// IsInMaintenance says that a command such as rollback is working on the resource, with or without a service.
 	IsInMaintenance bool
-	// Backup is nil if this node repeats none of the resource.
+	// Backup is nil if this node has no repeated backup of the resource.
 	Backup *farcopy.Backup
 	// DamagedSnapshots are those that this node has last seen damaged.
 	DamagedSnapshots []string
-	// Repositories has what this node has last found wrong with each repository of the resource, by its place.
+	// Repositories has what this node has last found wrong with each repository of the resource, by its destination.
 	Repositories map[string]farcopy.Findings
-	// PendingSetup is what "init --from" has left off.
+	// PendingSetup is what "init --from" has left to be set up again.
 	PendingSetup PendingSetup
 	// Rescued is what the resyncs after crashes have saved on this node, the newest first.
 	Rescued []rescued.Summary
 }
 
-// checker collects the findings of one resource.
+// A checker collects the findings of one resource.
 type checker struct {
 	Context
 	r        *control.Resource
@@ -133,7 +137,7 @@ type checker struct {
 // thisNode stands for the name of this node in sentences, and in commands if the name is not known.
 const thisNode = "this node"
 
-// Evaluate judges a resource.
+// Evaluate runs all checks on a resource, and returns its report.
 func Evaluate(r *control.Resource, in Context) Report {
 	in.Node = cmp.Or(in.Node, thisNode)
 	j := &checker{Context: in, r: r, log: logbook.Decode(r.Facts.Logged), scrubbed: r.Scrubs(),
@@ -208,7 +212,7 @@ func (j *checker) symptom(kind Kind, level Level) {
 // adm is a command of urbdadm on this node.
 func (j *checker) adm(args ...string) Command { return Adm(j.Node, args...) }
 
-// askOn is the command that gets a node's own judgement.
+// askOn returns the command that runs health on a node.
 func (j *checker) askOn(node string) Command { return Adm(node, "health", j.r.Name) }
 
 func (j *checker) dmesg() Command { return Command{j.Node, []string{"dmesg"}} }

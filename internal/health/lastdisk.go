@@ -10,10 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file names the way out for a node whose disk may be the last one.
+// This file advises a node whose disk may be the last one left.
 
-// forceAdvice says how this node can serve without the disks that are away. It returns "" if no disk is away, if
-// another Primary is known to be alive, or if this node has no data or a peer has better ones.
+// forceAdvice returns the advice on how to force this node to serve without the disconnected disks. It returns "" if no
+// disk is disconnected, if another Primary is known to be alive, or if this node has no data or a peer has better data.
 func (j *checker) forceAdvice() string {
 	isWhole := func(v *volume) bool { return v.Info.DiskState >= genl.Outdated }
 	isBest := func(v *volume) bool {

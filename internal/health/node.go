@@ -6,12 +6,12 @@ import (
 	"slices"
 )
 
-// A NodeReport is all that "urbdadm health" says on one node. It is also its JSON.
+// A NodeReport is the result of "urbdadm health" on one node, and its JSON output.
 type NodeReport struct {
 	Node    string `json:"node"`
 	Level   Level  `json:"level"`
 	Summary string `json:"summary"`
-	// Problems are those of the node, not of a resource, and Commands are those of their steps that need no decision.
+	// Problems concern the node, and not a resource. Commands are the remedies for them that need no decision.
 	Problems  []string  `json:"problems"`
 	Commands  []Command `json:"commands"`
 	Resources []Report  `json:"resources"`

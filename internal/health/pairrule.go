@@ -6,9 +6,10 @@ import (
 	"slices"
 )
 
-// This file explains a resource without quorum, whose nodes are promoted by the pair's rule.
+// This file explains a resource without quorum, whose promotions follow the rule for pairs.
 
-// pairRule says beforehand that such a resource does not fail over by itself, and why a larger one has no quorum.
+// pairRule notes that such a resource does not fail over by itself, and why a resource with more than two nodes has no
+// quorum.
 func (j *checker) pairRule() {
 	lacksDisks := func(v *volume) bool { return v.copies() < 2 }
 	if !j.r.ObeysPairRule() || len(j.r.Connections) == 0 || j.allVolumes(lacksDisks) {

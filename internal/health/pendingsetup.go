@@ -1,9 +1,9 @@
 package health
 
-// This file judges what "urbdadm init --from" has left off.
+// This file reports what "urbdadm init --from" has left to be set up again.
 
-// PendingSetup says what a resource that has started anew from a backup still lacks on this node. Nobody has set that up since,
-// or has said to do without it.
+// PendingSetup lists what a resource that was restored from a backup still lacks on this node. An item is cleared when
+// the administrator sets it up, or explicitly switches it off.
 type PendingSetup struct {
 	LacksBackup, LacksMessages bool
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file judges a Primary that is lost, and one that is back after another node has taken its place.
+// This file reports a lost Primary, and a former Primary that returns after another node has been promoted.
 
 // isReplaced reports whether this node is still Primary although another one has been promoted.
 func isReplaced(r *control.Resource) bool {
@@ -74,7 +74,7 @@ func (j *checker) replacedHere() {
 
 // isOldPrimary reports whether a peer was refused as a Primary, and has no right to that role.
 func (j *checker) isOldPrimary(c *control.Connection) bool {
-	// A third node is only told that the connection is given up.
+	// A third node learns only that the connection was given up, and not why.
 	_, hasOtherReason := remedyFor(c)
 	wasPrimary := c.Facts.MetAsPrimary || isStandAlone(c) && c.Facts.LastRole == genl.RolePrimary
 	leftAsPrimary := wasPrimary && !c.Net.TwoPrimaries && !hasOtherReason && c.Facts.Cause != state.CauseDisconnect
@@ -95,7 +95,8 @@ func (j *checker) oldPrimary(c *control.Connection) {
 	j.symptom(NotConnected, Warning)
 }
 
-// addLostPrimary adds to the finding of an absent peer that was Primary who serves now, and whether to take over.
+// addLostPrimary extends the finding of a disconnected peer that was Primary: it says who serves now, and whether to
+// take over.
 func (j *checker) addLostPrimary(f *Finding, name string) {
 	if j.r.Info.Role == genl.RolePrimary || len(primaryPeers(j.r)) > 0 || len(j.volumes) == 0 {
 		return

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file judges whether a resource has urbd's promise, and whether its votes are safe.
+// This file checks whether a resource has urbd's promise, and whether its votes are stored safely.
 
 // These are the values of DeviceStatistics.Promise for a volume whose votes are counted, with and without a record.
 const (
@@ -99,14 +99,15 @@ func (j *checker) needsVotes() bool {
 	})
 }
 
-// voteFolder judges the place of the votes.
+// voteFolder checks the folder in which this node stores its votes.
 func (j *checker) voteFolder() {
 	if !j.needsVotes() {
 		return
 	}
 	for _, f := range OfVoteFolder(j.r.Name, j.r.Facts) {
 		f.Advise("On " + j.Node + ": " + f.Next)
-		// A Primary's vote counts until a store has failed, and it changes the record also for news of a node that is away.
+		// A Primary's vote counts until a write of it fails, and a Primary also changes the record when it hears about
+		// a disconnected node.
 		if f.Kind == VotesUnwritable && j.r.Info.Role == genl.RolePrimary && slices.ContainsFunc(j.volumes, needsOwnVote) {
 			f.Risk = "Quorum needs the vote of this node, so I/O can stop at any moment, for example when a node that is away shuts down. " + f.Risk
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file judges the service that "urbdadm service" has set up.
+// This file checks the service that "urbdadm service" has set up.
 
 // Service is what a node has of a resource's service.
 type Service struct {
@@ -18,7 +18,7 @@ type Service struct {
 	OnDiskless bool
 	IsStarting bool                // systemd has not finished starting the promoter.
 	Unreadable error               // Why its file cannot be used, or nil.
-	Status     *servicefile.Status // It is nil if no promoter is at work.
+	Status     *servicefile.Status // It is nil if no promoter is running.
 	// Maintenance names the work for which a command stops and starts the service at the moment. It ends within seconds
 	// if that command dies.
 	Maintenance string
@@ -36,7 +36,7 @@ func ServiceOf(resource string) *Service {
 	return &Service{Mode: file.Mode, OnDiskless: file.OnDiskless, Status: status, Maintenance: servicefile.ReadMove(resource).Maintenance()}
 }
 
-// isInMaintenance reports whether the service is down on purpose, for a command that is still at work. s may be nil.
+// isInMaintenance reports whether the service is down on purpose, for a command that is still running. s may be nil.
 func (s *Service) isInMaintenance() bool { return s != nil && s.Maintenance != "" }
 
 // IsHere reports whether the service starts, runs or stops on this node. s may be nil.
@@ -71,7 +71,7 @@ func (j *checker) promoter() {
 			f.Advise("Ask again in a moment.", j.askOn(j.Node))
 		}
 		j.add(f)
-	case s.isInMaintenance(): // The restore of a rollback is an obstacle until its end.
+	case s.isInMaintenance(): // The restore of a rollback blocks a start until it ends.
 	case s.Status.Blocker != "":
 		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("The promoter would not start the service: " + s.Status.Blocker), Doing: doingNothing, Risk: noFailOver,
 			causes: []cause{ofKind(NoPromise, Unresponsive, RestoreUnfinished, SplitBrain)}}

@@ -10,8 +10,9 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
-// This file explains a volume's quorum. It counts no votes itself: the daemon's core says what holds and what a loss
-// would do, package forecast says what the options allow for, and failover.go adds what the core cannot know.
+// This file explains a volume's quorum. It counts no votes itself: the daemon's core reports the current quorum and the
+// effect of losing a node, package forecast computes what the options allow, and failover.go adds what the core cannot
+// know.
 
 // cannotStore reports whether a peer has failed to store its vote, or says that it would.
 func (v *volume) cannotStore(p peer) bool {
@@ -80,7 +81,7 @@ func (j *checker) unstoredVotes(v *volume) {
 	j.add(f)
 }
 
-// spareVotes says what the loss of one more node would do to a volume that has quorum.
+// spareVotes reports what the loss of one more node would do to a volume that has quorum.
 func (j *checker) spareVotes(v *volume) {
 	lost := v.nodesWithLostVote()
 	if len(lost) > 0 {
@@ -119,7 +120,8 @@ func (j *checker) spareVotes(v *volume) {
 	}
 }
 
-// unplannedFatalLosses names the nodes of a whole cluster that quorum depends on, although by the options it should not.
+// unplannedFatalLosses names the nodes of a fully connected cluster whose loss would end quorum, although the options
+// should allow for it.
 func (j *checker) unplannedFatalLosses(v *volume) (names []string) {
 	if len(v.away()) > 0 || int(v.Facts.Votes) <= len(v.peers) { // The options may keep a peer out of the count.
 		return nil

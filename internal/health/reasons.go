@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file knows the causes for which a connection is down, and what to do about each.
+// This file maps each cause of a lost connection to its remedy.
 
 // A remedy is what an administrator can do about a cause. RESOURCE and PEER stand for names, and SELF for that of this node.
 type remedy struct {

@@ -11,13 +11,13 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file judges disks and links by how they have fared lately, and passes on what the daemon has logged.
+// This file checks the recent performance and errors of disks and links, and reports what the daemon has logged.
 
 const (
-	oftenSlow    = 3 // So many slow requests, one after the other, are no accident.
+	oftenSlow    = 3 // This many slow requests in a row are reported.
 	oftenBroken  = 3 // The same for broken connections.
-	stuckRepeats = 2 // TCP has sent a packet again so often: it was not just one that got lost.
-	deadRepeats  = 4 // That takes 3 seconds, and is a finding even if nothing waits.
+	stuckRepeats = 2 // This many TCP retransmissions of one packet mean more than a single loss.
+	deadRepeats  = 4 // This many take 3 seconds, and are reported even if nothing waits.
 )
 
 const (
@@ -38,7 +38,7 @@ func (j *checker) slowDisk(v *volume) {
 	j.add(f)
 }
 
-// link judges the way to a peer, and how fast the peer answers.
+// link checks the network to a peer, and how fast the peer answers.
 func (j *checker) link(c *control.Connection) {
 	name, facts := c.Net.Name, &c.Facts
 	isSlow := facts.SlowAnswers >= oftenSlow && c.Info.State == genl.Connected
@@ -95,7 +95,7 @@ func (j *checker) slowPeer(c *control.Connection) {
 	j.add(f)
 }
 
-// logged turns the daemon's warnings and errors into findings, and lists those that are none.
+// logged turns the daemon's recent errors into findings, and lists its other log entries.
 func (j *checker) logged() {
 	for _, e := range j.log {
 		text := fmt.Sprintf("At %s the daemon has logged: %s", prose.Date(uint64(e.Last)), sentence(e.Text))
@@ -137,7 +137,7 @@ func turnedAway(e logbook.Entry) string {
 	return fmt.Sprintf("At %s a connection from %s was turned away, because no path has that address.", prose.Date(uint64(e.Last)), e.From)
 }
 
-// rejectedCaller returns the entry of an address that a listener has turned away since a date.
+// rejectedCaller returns the log entry for an unknown address that a listener has rejected since the given time.
 func (j *checker) rejectedCaller(since uint64) (e logbook.Entry, found bool) {
 	for _, e := range j.log {
 		if e.Topic == logbook.Stranger && uint64(e.Last) >= since && !j.isPeerAddress(e.From) {
@@ -147,7 +147,8 @@ func (j *checker) rejectedCaller(since uint64) (e logbook.Entry, found bool) {
 	return e, false
 }
 
-// isPeerAddress reports whether a path has an address. A listener turns that away too, while no attempt waits for that peer.
+// isPeerAddress reports whether an address belongs to a configured path. A listener rejects such an address too while
+// it is not waiting for that peer.
 func (j *checker) isPeerAddress(address string) bool {
 	for i := range j.r.Connections {
 		for _, p := range j.r.Connections[i].Paths {

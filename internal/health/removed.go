@@ -2,9 +2,10 @@ package health
 
 import "fmt"
 
-// This file judges nodes that were removed in their absence, and have come back.
+// This file reports nodes that were removed while they were down, and have come back.
 
-// removedNodes comes last, because on a removed node nothing else matters, and all other advice would bring it back.
+// removedNodes must run last. On a removed node it discards all other findings, because their advice would try to
+// reconnect the node.
 func (j *checker) removedNodes() {
 	name := j.r.Name
 	if callers := j.r.Facts.RemovedCallers; callers != "" {

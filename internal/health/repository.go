@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file judges what the node has found in the repositories of restic that have the backups and snapshots of a resource.
+// This file reports the problems that this node has found in the restic repositories of a resource.
 
 func (j *checker) repositories() {
 	for _, place := range slices.Sorted(maps.Keys(j.Repositories)) {

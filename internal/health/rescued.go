@@ -8,8 +8,9 @@ import (
 	"github.com/urbd/urbd/internal/scrub/rescued"
 )
 
-// This file names the blocks that the resync after a crash has saved. They are a note and no finding, because the writes
-// that are under way at a crash leave such blocks too, and only an application can tell them from rot.
+// This file reports the blocks that the resync after a crash has saved before overwriting them. They are a note and not
+// a finding, because writes in flight at a crash leave such blocks too, and only an application can tell those from
+// corruption.
 
 const (
 	rescuedShownFor  = 45 * 24 * time.Hour

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// This file judges a restore that has not ended.
+// This file reports an unfinished restore.
 
 func (j *checker) restore() {
 	last, name := j.r.Restore().Restore, j.r.Name
@@ -47,7 +47,7 @@ func (j *checker) restore() {
 	j.add(f)
 }
 
-// repeatRestore returns the commands that go on with a restore.
+// repeatRestore returns the commands that resume a restore.
 func repeatRestore(node string, last control.Restore, target string) (commands []Command) {
 	words := []string{"restore", last.Destination, target, "--state", last.Backup}
 	if !last.IsPart {

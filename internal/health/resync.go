@@ -33,7 +33,7 @@ func (p peer) paused() bool {
 	return p.Info.ReplState == genl.PausedSyncS || p.Info.ReplState == genl.PausedSyncT
 }
 
-// stalledFor is for how long a resync or a verify has not moved, or has not got past its start.
+// stalledFor is how long a resync or a verify has made no progress, or has been starting.
 func (p peer) stalledFor() time.Duration {
 	if repl := p.Info.ReplState; repl > genl.Established && repl < genl.SyncSource {
 		return milliseconds(p.Facts.InStateMs)
@@ -49,7 +49,7 @@ func (p peer) remaining() time.Duration {
 	return time.Duration(min(p.left()/p.rate()+1, 1e9)) * time.Second
 }
 
-// resync judges a volume whose replication state is beyond Established.
+// resync reports a resync or a verify, which is any replication state beyond Established.
 func (j *checker) resync(v *volume, p peer) {
 	repl := p.Info.ReplState
 	what := fmt.Sprintf("The resync of %s from this node to %s", v.target(), p.name())

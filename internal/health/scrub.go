@@ -11,10 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file tells what the scrubs of a resource have found and when one is overdue, and advises scrubs.
+// This file reports what the scrubs of a resource have found and when a scrub is overdue, and advises on repairs.
 
-// MaxScrubAge is for how long a resource may go without a complete scrub. The timer runs once a month, and makes up
-// for a run within two weeks.
+// MaxScrubAge is how long a resource may go without a complete scrub. The timer runs once a month, and catches up on a
+// missed run within two weeks.
 const MaxScrubAge = 45 * 24 * time.Hour
 
 // LastScrub is the last scrub that has compared every block on all disks. Its counts are blocks of 4 KiB.
@@ -100,8 +100,8 @@ func (j *checker) overdueScrub() {
 	j.add(f)
 }
 
-// decisiveScrub returns the scrub whose blocks count as left, or nil. A scrub that has not reached its end
-// cannot clear what a complete one has found.
+// decisiveScrub returns the scrub whose list of unrepaired blocks is current, or nil. An incomplete scrub cannot clear
+// what a complete one has found.
 func (j *checker) decisiveScrub() *control.Scrub {
 	if s := j.scrubbed.Latest; s != nil && (s.State == control.ScrubStopped || s.State == control.ScrubAsking) && s.Left > 0 {
 		return s
@@ -109,7 +109,7 @@ func (j *checker) decisiveScrub() *control.Scrub {
 	return j.scrubbed.Complete
 }
 
-// leftByScrub returns the blocks of a volume that fit, of those that the last scrub has listed.
+// leftByScrub returns those unrepaired blocks of a volume from the last scrub for which fits is true.
 func (j *checker) leftByScrub(v *volume, fits func(control.ScrubBlocks) bool) (blocks []control.ScrubBlocks) {
 	if s := j.decisiveScrub(); s != nil {
 		for _, b := range s.Blocks {
@@ -230,7 +230,8 @@ func (j *checker) primaries() int {
 	return len(primaryPeers(j.r)) + count(j.r.Info.Role == genl.RolePrimary)
 }
 
-// repairPreconditions returns sentences with a blank behind them, or "" if a block can be written now.
+// repairPreconditions returns what has to be done before a repair can write, with a trailing space, or "" if it can
+// write now.
 func (j *checker) repairPreconditions() string {
 	switch j.primaries() {
 	case 0:

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file judges who can read a connection, and who can take the place of a peer.
+// This file checks the authentication and encryption of the connections.
 
 func (j *checker) secrets() {
 	var public, unchecked, guessable, kernels, accepted, unknown, inClear []string

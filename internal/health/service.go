@@ -2,7 +2,8 @@ package health
 
 import "github.com/urbd/urbd/control/genl"
 
-// service judges what stops the I/O of the whole resource.
+// service reports conditions that stop the I/O of the whole resource. promoter.go checks the service of "urbdadm
+// service".
 func (j *checker) service() {
 	const risk = "Applications on this node hang. Nothing that was written is lost."
 	r := j.r

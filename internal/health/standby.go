@@ -10,13 +10,13 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file judges whether another node could take the service over, by the notes of the peers' promoters.
+// This file checks whether another node could take the service over, using the notes of the peers' promoters.
 
 // standbys are the connected peers whose disks would let them run the service.
 type standbys struct {
-	ready   []string // They would take it over, or have not told yet.
+	ready   []string // They would take it over, or have sent no note yet.
 	failed  []string // Those of ready on which it has failed lately.
-	unfit   []string // They have an objection.
+	unfit   []string // They have reported why they are not ready.
 	reasons []string // A sentence for each peer that is not ready.
 }
 
@@ -42,8 +42,8 @@ func (s *Service) standbysOf(r *control.Resource) (all standbys) {
 	return all
 }
 
-// standby tells on the service's node that the peers which seem fit are not. A promoter that is missing is left to the
-// health of its own node, because that is so for a moment at each boot.
+// standby reports, on the node that runs the service, that no peer with a good disk is ready to take it over. A peer's
+// missing promoter is reported only on that peer, because it is missing briefly at each boot.
 func (j *checker) standby(s *Service) {
 	all := s.standbysOf(j.r)
 	if !s.IsHere() || s.isInMaintenance() || s.Mode != servicefile.Run || len(all.ready) > 0 || len(all.unfit) == 0 {

@@ -11,8 +11,9 @@ import (
 
 // This file explains the blocks in which a verify, or the daemon by itself, has found two disks to differ.
 
-// foundByVerify is the finding for blocks that the daemon keeps apart from what a resync owes. It stays while the peer
-// is away. A scrub that has found differences too knows more, because it has compared all disks.
+// foundByVerify reports the blocks that a comparison has found to differ, which the daemon tracks separately from the
+// resync bitmap. The finding stays while the peer is disconnected. A scrub's finding replaces it, because a scrub has
+// compared all disks.
 func (j *checker) foundByVerify(v *volume) {
 	peers := slices.DeleteFunc(slices.Clone(v.peers), func(p peer) bool { return p.Stats.Found == 0 })
 	if len(peers) == 0 {

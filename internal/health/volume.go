@@ -49,7 +49,7 @@ func (p peer) followsPrimary() bool {
 	return p.connected() && p.Stats.UUIDFlags&genl.UUIDFlagStable == 0
 }
 
-// hangs reports whether the peer has owed an answer for so long that its disk may be dead.
+// hangs reports whether a request has waited for the peer for so long that its disk may be dead.
 func (p peer) hangs() bool { return milliseconds(p.Facts.SilentMs) >= RequestWarnAfter }
 
 // client reports whether the peer is meant to have no disk.
@@ -202,8 +202,8 @@ func (j *checker) waitingIO(v *volume) {
 	j.add(f)
 }
 
-// suspect names what a silent peer may wait for. TCP tells whether the network has done its part. A peer that has no
-// request of ours owes word that it has stored a vote or a generation.
+// suspect names what a silent peer may be waiting for. TCP's counters show whether the network is at fault. If the peer
+// has no I/O request pending, this node is waiting for it to store a vote or a generation.
 func (j *checker) suspect(v *volume, p peer) string {
 	const votes = "folder of votes, /var/lib/urbd"
 	what := j.peerDisk(v, p)
@@ -223,7 +223,7 @@ func (j *checker) suspect(v *volume, p peer) string {
 	return what + ", or for the network to it"
 }
 
-// adviseOnHungDisk says whether to let go of a disk that does not answer. That changes nothing on the disk.
+// adviseOnHungDisk says whether to detach a disk that does not answer. Detaching changes nothing on the disk.
 func (j *checker) adviseOnHungDisk(v *volume, f *Finding) {
 	detach := j.adm("detach", "--force", v.target())
 	held := v.names(func(p peer) bool { return !p.client() && j.isHeldByDisk(p.conn) })
@@ -311,7 +311,7 @@ func (j *checker) noGoodData(v *volume) {
 	j.add(f)
 }
 
-// peerVolume judges the volume on a peer that is connected.
+// peerVolume checks the volume on a connected peer.
 func (j *checker) peerVolume(v *volume, p peer) {
 	repl, disk := p.Info.ReplState, p.Info.DiskState
 	if repl > genl.Established {

@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file keeps the advice true to what a witness is: one program with one folder, on a machine that may have nothing
-// else of urbd. It has no urbdadm, no configuration, no /var/lib/urbd and no port of the resource.
+// This file adapts the advice to a witness, which is one program with one folder on a machine that may have nothing
+// else of urbd. A witness has no urbdadm, no configuration, no /var/lib/urbd and no port of the resource.
 
 const askWitness = "The witness has a log of its own, which is 'journalctl -u urbd-witness' there under systemd."
 
@@ -18,7 +18,8 @@ func (j *checker) isWitness(name string) bool {
 	return slices.ContainsFunc(j.r.Connections, func(c control.Connection) bool { return c.Net.Name == name && c.Net.Witness != "" })
 }
 
-// dropWitnessCommands takes the commands for the witness out of a finding, because all commands are those of a server.
+// dropWitnessCommands removes from a finding the commands that would run on the witness, which has none of those
+// programs.
 func (j *checker) dropWitnessCommands(f *Finding) {
 	kept := slices.DeleteFunc(slices.Clone(f.Commands), func(c Command) bool { return j.isWitness(c.Node) })
 	if len(kept) < len(f.Commands) {

@@ -20,12 +20,12 @@ import (
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
-// step is what a node is asked to do.
+// A step is an operation that the command asks a node's agent to perform.
 type step string
 
 const (
 	stepStatus  step = "look"
-	stepCheck   step = "check" // Say whether the unit could send by Settings.
+	stepCheck   step = "check" // Report whether the unit could send with Settings.
 	stepInstall step = "install"
 	stepTest    step = "test"
 	stepRemove  step = "remove"
@@ -37,11 +37,11 @@ type request struct {
 	Settings *notifyfile.Settings `json:"Settings"`
 }
 
-// reply has what a node has after a step.
+// A reply is the state of a node after a step.
 type reply struct {
 	Settings *notifyfile.Settings `json:"Settings"` // It is nil if the node has none that can be used.
-	Problems []string             `json:"Problems"` // As health says them.
-	Failures []string             `json:"Failures"` // Of stepTest, with an element for each way. That of a success is empty.
+	Problems []string             `json:"Problems"` // As health reports them.
+	Failures []string             `json:"Failures"` // For stepTest, one element per channel. It is empty for a success.
 }
 
 // Handler returns the agent's handler for the requests of this package.
@@ -92,7 +92,8 @@ func check(ctx context.Context, s *notifyfile.Settings) error {
 	return errors.New("messages need systemd and the unit urbd-notify, which is missing or masked. Install urbd's package, or have cron run 'urbdadm health --quiet'")
 }
 
-// install stops the unit first, so that none runs with the old settings. If it gets no further, health says so.
+// install writes the settings and starts the unit. It stops the unit first, so that none runs with the old settings. If
+// install is interrupted after that, health reports the stopped unit.
 func install(ctx context.Context, s *notifyfile.Settings) error {
 	if old, _ := notifyfile.Read(notifyfile.Path()); !reflect.DeepEqual(old, s) || !notifyfile.IsRunning() {
 		if err := stop(ctx); err != nil {
@@ -133,7 +134,8 @@ func stop(ctx context.Context) error {
 	return notifyfile.RemoveStatus()
 }
 
-// test has the unit send the test. This process belongs to a login, which may reach what the unit cannot.
+// test asks the unit to send a test message. The agent does not send it itself, because it runs in a login session,
+// which may reach servers that the unit cannot.
 func test(ctx context.Context, r *reply) error {
 	s, err := notifyfile.Read(notifyfile.Path())
 	if err != nil {
@@ -152,10 +154,10 @@ func test(ctx context.Context, r *reply) error {
 	return nil
 }
 
-// RemoveHere ends the messages of this machine.
+// RemoveHere switches the messages of this machine off.
 func RemoveHere() error { return remove(context.Background()) }
 
-// remove takes the settings away last, so that health tells of a removal that has got stuck.
+// remove stops the unit and deletes its files. The settings go last, so that health reports an interrupted removal.
 func remove(ctx context.Context) error {
 	if err := stop(ctx); err != nil {
 		return err

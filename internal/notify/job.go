@@ -28,7 +28,7 @@ type node struct {
 }
 
 func (n *node) ask(q request) error {
-	// An agent of 0.6 would drop these settings without a word.
+	// An agent of 0.6 would silently drop these settings.
 	if s := q.Settings; s != nil && (s.Format != "" || s.Proxy != "") && n.Level <= release.Level06 {
 		return fmt.Errorf("%s runs urbd %v, which knows neither --format nor --proxy-file. Install %v there", n.Host, n.Level, release.Current)
 	}
@@ -75,7 +75,7 @@ func (j *Job) Set(s *notifyfile.Settings) error {
 	return nil
 }
 
-// Remove ends the messages of all nodes.
+// Remove switches the messages of all nodes off.
 func (j *Job) Remove() error {
 	defer j.close()
 	if err := remote.ReachAll(j.Hosts, j.reach); err != nil {
@@ -102,7 +102,7 @@ func (j *Job) change(q request) error {
 	return nil
 }
 
-// onEach goes on after a node that cannot be reached, and prints the problems of the others. do reports whether all is well.
+// onEach calls do for each node that can be reached, and prints that node's problems. do reports whether all is well.
 func (j *Job) onEach(do func(*node) bool) (isWell bool) {
 	defer j.close()
 	isWell = true
@@ -139,7 +139,7 @@ func (j *Job) Show() error {
 	return nil
 }
 
-// Test has the unit of each node send a test by each of its ways.
+// Test has the unit of each node send a test message on each of its channels.
 func (j *Job) Test() error {
 	var advice string
 	isWell := j.onEach(func(n *node) bool {
@@ -178,8 +178,8 @@ func (j *Job) Test() error {
 	return nil
 }
 
-// Spread gives the settings that one of Hosts has to those of staying that lack them. A node gets them also if it lacks
-// sendmail or the program, so that its health says so until that is mended.
+// Spread copies the settings from one of Hosts to the nodes in staying that lack them. A node gets them even if it
+// lacks sendmail or the program, so that its health reports this until it is fixed.
 func (j *Job) Spread(staying []string) (err error) {
 	defer j.close()
 	for _, host := range j.Hosts {

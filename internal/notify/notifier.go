@@ -27,7 +27,7 @@ import (
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
-// This file is the unit.
+// This file is the program of the unit urbd-notify.
 
 const (
 	healthTimeout = time.Minute
@@ -40,7 +40,7 @@ func statePath() string     { return statefile.NotifyBook.Path(folders.VarLib) }
 func stateCopyPath() string { return statefile.NotifyBookCopy.Path(folders.Run) }
 func socketPath() string    { return statefile.NotifySocket.Path(folders.Run) }
 
-// A Notifier is the unit of one node.
+// A Notifier polls the health of one node, and sends its messages.
 type Notifier struct {
 	Node   string
 	Self   string // The path of urbdadm.
@@ -90,7 +90,7 @@ func (n *Notifier) writeStatus(failures []string) {
 }
 
 func (n *Notifier) poll(ctx context.Context) alerts.Poll {
-	own := notifyfile.Problems() // The teller knows these, and tells of a way that fails only by the other ways.
+	own := notifyfile.Problems() // The sender knows these, and reports a failing channel only on the other channels.
 	report, err := n.runHealth(ctx)
 	if err != nil {
 		report = &health.NodeReport{Node: n.Node}
@@ -102,7 +102,8 @@ func (n *Notifier) poll(ctx context.Context) alerts.Poll {
 	return poll
 }
 
-// runHealth runs health as a program of its own, which can be ended if it hangs, and is the installed one after an upgrade.
+// runHealth runs health as a child process, which can be killed if it hangs, and is the installed version after an
+// upgrade.
 func (n *Notifier) runHealth(ctx context.Context) (*health.NodeReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
@@ -127,7 +128,8 @@ func (n *Notifier) runHealth(ctx context.Context) (*health.NodeReport, error) {
 	}
 }
 
-// moves does not wait long for the histories, because their disk may hang. A move that it misses comes with a later look.
+// moves returns the last move of each service. It waits only briefly for the histories, because their disk may hang. A
+// move that it misses comes with a later poll.
 func (n *Notifier) moves(report *health.NodeReport) []alerts.Observation {
 	if n.histories == nil {
 		done := make(chan []alerts.Observation, 1)
@@ -135,7 +137,7 @@ func (n *Notifier) moves(report *health.NodeReport) []alerts.Observation {
 		go func() {
 			var observations []alerts.Observation
 			for _, r := range report.Resources {
-				h, _ := servicefile.ReadHistory(r.Name) // health tells of a damaged one.
+				h, _ := servicefile.ReadHistory(r.Name) // health reports a damaged one.
 				observations = append(observations, lastMove(r.Name, h)...)
 			}
 			done <- observations
@@ -150,14 +152,15 @@ func (n *Notifier) moves(report *health.NodeReport) []alerts.Observation {
 	}
 }
 
-// A SharedState is what a node answers when another one asks for its book.
+// SharedState is a node's answer when another node asks for its ledgers.
 type SharedState struct {
 	Node  string       `json:"node"`
 	Now   alerts.Time  `json:"now"`
 	State sender.State `json:"book"`
 }
 
-// Show returns the book of this node. A unit that does not run has none, because nobody must wait for it.
+// Show returns the ledgers of this node. It fails if the unit does not run, so that no other node waits for this one to
+// send.
 func Show(node string) (*SharedState, error) {
 	if !notifyfile.IsRunning() {
 		return nil, errors.New("this node sends no messages. 'urbdadm notify' says why")

@@ -13,7 +13,8 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file gives each finding a topic, which is the same on all nodes that see the same cause.
+// This file converts findings into observations for package alerts. Each gets a topic that is the same on all nodes
+// that see the same cause.
 
 // These kinds are not those of a finding about a resource.
 const (
@@ -22,7 +23,8 @@ const (
 )
 
 var (
-	// ofOwnNode and ofPeer have the kinds by which a node and its peers say the same about that node.
+	// ofOwnNode and ofPeer map the kinds with which a node and its peers report the same problem of that node to one
+	// topic.
 	ofOwnNode = map[health.Kind]string{health.NotUp: "absent", health.NoDisk: "no-disk", health.OldData: "old-data"}
 	ofPeer    = map[health.Kind]string{health.NotConnected: "absent", health.NoPrimary: "absent", health.PeerNoDisk: "no-disk", health.PeerOldData: "old-data"}
 
@@ -34,7 +36,7 @@ var (
 		health.VerifyCutShort, health.BadNetwork, health.UnstableLink, health.SecretUntried, health.WeakSecret}
 )
 
-// pollOf turns the judgement of a node into a look.
+// pollOf converts a node's health report into a poll.
 func pollOf(report *health.NodeReport) alerts.Poll {
 	var observations []alerts.Observation
 	if len(report.Problems) > 0 {
@@ -67,7 +69,7 @@ func pollOf(report *health.NodeReport) alerts.Poll {
 	}}
 }
 
-// observationsOf has a sight for each peer of a finding, because peers come back one by one.
+// observationsOf returns one observation for each peer of a finding, because peers come back one by one.
 func observationsOf(node, resource string, f *health.Finding) (observations []alerts.Observation) {
 	peers := f.AllPeers()
 	if len(peers) == 0 {

@@ -32,7 +32,7 @@ func ShowNotes(out io.Writer, notes []string) {
 	}
 }
 
-// Mode says how far Run goes.
+// Mode says how far a command goes.
 type Mode uint8
 
 const (

@@ -17,7 +17,8 @@ import (
 // maxChecksumSector is the size of the block that one checksum covers.
 const maxChecksumSector = 4096
 
-// ChecksumRequestFor returns the wish for a disk whose volume needs so many bytes, or nil if it is to have no checksums.
+// ChecksumRequestFor returns the checksums to request for a disk whose volume needs so many bytes, or nil if it is to
+// have none.
 func (s *Spec) ChecksumRequestFor(data, meta *protocol.DiskFacts, needs uint64) *protocol.ChecksumRequest {
 	if s.NoChecksums || data == nil || meta != nil || data.Sector > maxChecksumSector {
 		return nil

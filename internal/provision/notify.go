@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/internal/notify"
 )
 
-// This file has the settings of "urbdadm notify" follow the nodes. They belong to the whole machine, so a failure to spread
-// them does not stop the change of one resource.
+// This file copies the settings of "urbdadm notify" to new nodes. The settings belong to the whole machine, so a
+// failure to copy them does not stop the change of one resource.
 
 // A NotifyHost is a machine that may have the settings, or need them.
 type NotifyHost struct {

@@ -281,11 +281,11 @@ func (s *Spec) SetOption(arg string) error {
 	return fmt.Errorf("%q is not NAME=VALUE: name an option of the sections options, net or disk other than shared-secret, as in auto-promote=no", arg)
 }
 
-// BackupSource is the backup from which a resource starts anew.
+// BackupSource is the backup from which "init --from" creates a resource.
 type BackupSource struct {
 	Location backup.Destination
-	Backup   string // Without it, the state is that of an unfinished run, or else the newest.
-	DataOnly bool   // The state's configuration, service and schedule are not looked at.
+	Backup   string // If it is empty, the backup is that of an unfinished run, or else the newest.
+	DataOnly bool   // The backup's configuration, service and schedule are ignored.
 	Progress func(step string, done, total int64)
 }
 

@@ -54,8 +54,8 @@ func (w *WitnessSpec) Check() error {
 	return nil
 }
 
-// CheckWitnessIsSeparate refuses a witness at an address of one of the servers, which have these addresses by their names. A name that
-// cannot be looked up is left to check.
+// CheckWitnessIsSeparate refuses a witness at an address of one of the servers, which have these addresses by their
+// names. A name that cannot be looked up is left to Check.
 func CheckWitnessIsSeparate(witness string, servers map[string][]netip.Addr) error {
 	host, _, err := net.SplitHostPort(witness)
 	if err != nil {

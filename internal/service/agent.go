@@ -16,17 +16,18 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// step is what a node is asked to do. Each reply has the node's state after the step.
+// A step is an operation that a command asks a node's agent to perform. Each reply carries the node's state after the
+// step.
 type step string
 
 const (
 	stepStatus    step = "look"
-	stepCheck     step = "check"   // Say what speaks against Service, and what would be done for it.
-	stepInstall   step = "install" // Write Service with systemd's files, and have a promoter run.
+	stepCheck     step = "check"   // Report why the node would refuse Service, and what installing it would do.
+	stepInstall   step = "install" // Write the service file and the systemd units, and start the promoter.
 	stepMode      step = "mode"    // Change only the mode of the service that the node has.
 	stepRemove    step = "remove"
-	stepPrefer    step = "attract" // For moveTTL, the service is to run here.
-	stepBan       step = "repel"   // For moveTTL, it is to run elsewhere.
+	stepPrefer    step = "attract" // Prefer this node for the service, for the duration of moveTTL.
+	stepBan       step = "repel"   // Ban the service from this node, for the duration of moveTTL.
 	stepEndMove   step = "end-move"
 	stepHistory   step = "history"
 	stepPrimary   step = "primary"
@@ -36,7 +37,7 @@ const (
 	stepStartUnits  step = "start-units"  // Start Units, in the order of the service.
 )
 
-// moveTTL is how long the promoters obey a move whose command has fallen silent.
+// moveTTL is how long the promoters obey a move after the command has last renewed it.
 const moveTTL = 10 * time.Second
 
 type request struct {
@@ -49,30 +50,31 @@ type request struct {
 	Units    []string             `json:"Units"`
 }
 
-// nodeState is what a node has.
+// nodeState is an agent's reply: the state of the service and of its resource on one node.
 type nodeState struct {
 	Service *servicefile.Service `json:"Service"` // nil if it has none, or one that cannot be read
 	HasFile bool                 `json:"HasFile"`
-	Status  *servicefile.Status  `json:"Status"` // nil if no promoter is at work
+	Status  *servicefile.Status  `json:"Status"` // nil if no promoter is running
 	Log     string               `json:"Log"`    // Status.Log
 	IsHere  bool                 `json:"IsHere"` // The service has been started here, and has not been stopped.
 
 	Down         string   `json:"Down"` // Why the resource cannot be used on the node, or "".
 	IsPrimary    bool     `json:"IsPrimary"`
-	IsClient     bool     `json:"IsClient"` // It is meant to have no disks.
+	IsClient     bool     `json:"IsClient"` // The node is configured as diskless.
 	HasGoodDisks bool     `json:"HasGoodDisks"`
 	IsRestoring  bool     `json:"IsRestoring"` // A restore has not ended, so no promoter starts the service.
-	Peers        int      `json:"Peers"`       // How many are configured.
-	Connected    []string `json:"Connected"`   // The names of its connected peers.
+	Peers        int      `json:"Peers"`       // The number of configured peers.
+	Connected    []string `json:"Connected"`   // The names of the connected peers.
 
 	Refusals []string            `json:"Refusals"` // for stepCheck
 	Plan     []string            `json:"Plan"`     // for stepCheck
 	History  servicefile.History `json:"History"`  // for stepHistory
 	Active   []string            `json:"Active"`   // for stepActiveUnits
 
-	// UnitProblems name the units that could not be kept to one node. They refuse a set-up, but a service that exists goes on.
+	// UnitProblems names the units that cannot be confined to one node. Such a unit makes Job.Set refuse, but does not
+	// stop an existing service.
 	UnitProblems []string `json:"Doubts"`
-	Ambiguous    []string `json:"Unsure"` // It is members.Set.Unsure.
+	Ambiguous    []string `json:"Unsure"` // See members.Set.Ambiguous.
 }
 
 // Handler returns the agent's handler for the requests of this package. setup is the path of urbdsetup.
@@ -151,9 +153,10 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 	}
 	forSystemd := s
 	if !promoter.IsCandidate(r, s) && !promoter.IsHere(name) {
-		forSystemd = nil // Units of the same names are none of the service's business here.
+		forSystemd = nil // This node never runs the service, so its own units of the same names stay unfenced.
 	}
-	// A node that has all of it stays ready to take over. Its promoter renews the fences, and stops stray units.
+	// If the node already has the same service and unit files, do not stop anything, so that it stays ready for a
+	// failover. Its promoter updates the fences and stops stray units.
 	had, _ := servicefile.Read(name) // A file that cannot be read is replaced.
 	if forSystemd != nil && s.Mode == servicefile.Run && s.Equal(had) && promoter.HasUnitFiles(name, s) {
 		if err := systemd.Enable(ctx, promoter.Unit(name)); err != nil {
@@ -161,8 +164,9 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 		}
 		return systemd.Start(ctx, promoter.Unit(name))
 	}
-	// The file comes first, so that an interrupted run is found and can be removed. A promoter starts nothing before
-	// systemd's files agree with it, and a mode that lets it start comes only after systemd has read them.
+	// The service file is written first, so that an interrupted installation can be found and removed. A promoter
+	// starts nothing until the unit files match the service file, and the mode that allows a start is written only
+	// after systemd has reloaded them.
 	if !promoter.IsHere(name) {
 		if err := servicefile.Write(name, s.InMode(servicefile.Stopped)); err != nil {
 			return err
@@ -172,7 +176,7 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 	if err != nil {
 		return err
 	}
-	if err := systemd.Enable(ctx, promoter.Unit(name)); err != nil { // This also has systemd read the files.
+	if err := systemd.Enable(ctx, promoter.Unit(name)); err != nil { // Enable also reloads systemd's unit files.
 		return err
 	}
 	if !promoter.IsHere(name) {
@@ -186,7 +190,8 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 	return systemd.Start(ctx, promoter.Unit(name))
 }
 
-// setMode starts a promoter that is missing, because only a promoter stops the service.
+// setMode changes the mode in the service file. If the service is on this node, it also makes sure that the promoter
+// runs, because only a promoter can stop the service.
 func setMode(ctx context.Context, name string, mode servicefile.Mode) error {
 	s, err := servicefile.Read(name)
 	if s == nil {
@@ -198,7 +203,7 @@ func setMode(ctx context.Context, name string, mode servicefile.Mode) error {
 	return systemd.Start(ctx, promoter.Unit(name))
 }
 
-// RemoveHere takes the service of a resource from this node, if it has one.
+// RemoveHere stops the service of a resource on this node and removes its files, if there is one.
 func RemoveHere(name string) error {
 	ctx := context.Background()
 	if !servicefile.Exists(name) {
@@ -213,7 +218,7 @@ func RemoveHere(name string) error {
 	if _, err := promoter.Fence(ctx, name, nil); err != nil {
 		return err
 	}
-	if err := systemd.Disable(ctx, promoter.Unit(name)); err != nil { // This also has systemd read the files.
+	if err := systemd.Disable(ctx, promoter.Unit(name)); err != nil { // Disable also reloads systemd's unit files.
 		return err
 	}
 	return errors.Join(os.RemoveAll(servicefile.RunPath(name, "")), servicefile.RemoveHistory(name), os.Remove(servicefile.Path(name)))

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// Set makes want the service of the resource, after showing the plan.
+// Set shows a plan, asks for confirmation, and then installs want as the resource's service on all nodes.
 func (j *Job) Set(want *servicefile.Service) error {
 	defer j.close()
 	if err := j.reachAll(); err != nil {
@@ -48,7 +48,7 @@ func (j *Job) incomplete(err error) error {
 	return fmt.Errorf("%w\nThe service of %s is not as you want it yet. Remove the cause and repeat the same command", err, j.Resource)
 }
 
-// check has each node look whether it could run a service.
+// check asks each node whether it could run the service, and returns all refusals.
 func check(nodes []*node, want *servicefile.Service) error { return checkWith(nodes, want, nil) }
 
 // checkWith is check for nodes that are going to have the planned volumes.
@@ -121,8 +121,8 @@ func (j *Job) showPlan(want *servicefile.Service, restarts bool) {
 	}
 }
 
-// start installs a service on all nodes, and waits until it runs. With favoursFirst the other nodes get it only when the
-// first one has had the time to take it.
+// start installs a service on all nodes, and waits until it runs. With favoursFirst, the first node in order is given
+// time to start the service before the other nodes get it.
 func (j *Job) start(s *servicefile.Service, order []*node, favoursFirst bool) error {
 	failedBefore := map[*node]int{}
 	for i, n := range order {
@@ -154,7 +154,7 @@ func (j *Job) start(s *servicefile.Service, order []*node, favoursFirst bool) er
 	}
 }
 
-// prefer gives a node some seconds to take the service, without the pause that its earlier failures have earned it.
+// prefer gives the node a few seconds to start the service, overriding the backoff from its earlier failures.
 func (n *node) prefer() error {
 	for end := time.Now().Add(moveTTL / 2); (!n.IsHere || n.failsEverywhere()) && time.Now().Before(end); time.Sleep(pollPeriod) {
 		if err := n.do(stepPrefer); err != nil {
@@ -164,7 +164,8 @@ func (n *node) prefer() error {
 	return n.do(stepEndMove)
 }
 
-// setMode returns when all promoters go by the mode. The holder comes last, so that no other node takes the service over.
+// setMode changes the mode on all nodes, and returns when every promoter has applied it. The active node comes last, so
+// that no other node takes the service over.
 func (j *Job) setMode(mode servicefile.Mode) error {
 	for _, n := range slices.Backward(j.activeFirst()) {
 		if err := n.askAndAwaitMode(request{Step: stepMode, Mode: mode}); err != nil {
@@ -174,7 +175,8 @@ func (j *Job) setMode(mode servicefile.Mode) error {
 	return nil
 }
 
-// askAndAwaitMode returns when the node's promoter goes by the file that the request has written.
+// askAndAwaitMode sends a request that writes the service file, and waits until the node's promoter has applied the
+// mode in that file.
 func (n *node) askAndAwaitMode(q request) error {
 	err := n.ask(q)
 	for err == nil && n.Status != nil && n.Service != nil && n.Status.Mode != n.Service.Mode {
@@ -184,7 +186,7 @@ func (n *node) askAndAwaitMode(q request) error {
 	return err
 }
 
-// stop returns when no node has the service.
+// stop sets the mode to stopped, and waits until the service has stopped on every node.
 func (j *Job) stop() error {
 	if err := j.setMode(servicefile.Stopped); err != nil {
 		return err
@@ -254,7 +256,7 @@ func (j *Job) Remove() error {
 	if goOn, err := j.confirm(); !goOn {
 		return err
 	}
-	for _, n := range slices.Backward(j.activeFirst()) { // The holder comes last, so that no other node takes the service over.
+	for _, n := range slices.Backward(j.activeFirst()) { // The active node comes last, so that no other node takes the service over.
 		if err := n.do(stepRemove); err != nil {
 			return j.incomplete(err)
 		}

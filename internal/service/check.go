@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file is an agent's look at its node before a service is set up or moved there.
+// This file has the checks that an agent runs on its node before a service is set up there or moved there.
 
 func (s *nodeState) refuse(format string, args ...any) {
 	s.Refusals = append(s.Refusals, fmt.Sprintf(format, args...))

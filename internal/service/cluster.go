@@ -18,7 +18,7 @@ type Job struct {
 	Hosts    []string // The nodes that take part, as ssh knows them.
 	Yes      bool     // The plan needs no confirmation.
 	DryRun   bool     // The plan is only shown.
-	Shared   []string // Set lets these units stay on all nodes, although the service wants them.
+	Shared   []string // Units that Set leaves running on all nodes, although the service wants them.
 
 	In       io.Reader
 	Out, Err io.Writer
@@ -26,7 +26,7 @@ type Job struct {
 	nodes []*node
 }
 
-// node is a host with what it has said last.
+// A node is a host with an open agent session, and the state from the agent's last reply.
 type node struct {
 	name     string
 	resource string
@@ -68,7 +68,7 @@ func (n *node) failures() int {
 	return n.Status.Failures
 }
 
-// reach starts the agent of one more host.
+// reach starts the agent on a host, and adds the host to the job's nodes.
 func (j *Job) reach(host string) (*node, error) {
 	session, err := remote.Open(host, remote.Service, j.Err)
 	if err != nil {
@@ -97,7 +97,7 @@ func (j *Job) close() {
 	j.nodes = nil
 }
 
-// drop goes on without a node that has failed.
+// drop prints why a node has failed, and removes it from the job's nodes.
 func (j *Job) drop(n *node, why error) {
 	fmt.Fprintf(j.Err, "%v\n", why)
 	_ = n.session.Close() // The first error says more.
@@ -118,7 +118,7 @@ func (j *Job) active() *node {
 	return cmp.Or(j.find(func(n *node) bool { return n.IsHere }), j.find(func(n *node) bool { return n.IsPrimary }))
 }
 
-// activeFirst returns the nodes in the order in which to let them run the service, so that it stays where it is.
+// activeFirst returns the nodes with the active one first. Enabling the service in this order keeps it where it is.
 func (j *Job) activeFirst() []*node {
 	active := j.active()
 	if active == nil {
@@ -127,7 +127,7 @@ func (j *Job) activeFirst() []*node {
 	return append([]*node{active}, slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n == active })...)
 }
 
-// service returns the service as its holder has it, or else as any node has it, or nil.
+// service returns the service's definition from the active node, or else from any node, or nil.
 func (j *Job) service() *servicefile.Service {
 	for _, n := range j.activeFirst() {
 		if n.Service != nil {
@@ -167,16 +167,17 @@ const (
 	// settleTime is how long a service has to run before a command calls it started. The promoter notices a unit that
 	// ends right after its start within a second.
 	settleTime = 2 * time.Second
-	// idleTimeout is how long a command waits while no node works on the service.
+	// idleTimeout is how long a command waits while no node is starting, running or stopping the service.
 	idleTimeout = 30 * time.Second
 )
 
-// progress tells from repeated looks whether a start has come to an end.
+// progress detects from repeated polls when a start or a stop has completed or stalled.
 type progress struct {
 	runningSince, idleSince time.Time
 }
 
-// update takes a look's result. It reports whether the service has settled, and whether nothing has happened for too long.
+// update records the result of one poll. It reports whether the service has run for settleTime, and whether no node has
+// been busy with it for idleTimeout.
 func (p *progress) update(isRunning, isBusy bool) (hasSettled, isIdle bool) {
 	now := time.Now()
 	if !isRunning || p.runningSince.IsZero() {

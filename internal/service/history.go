@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// ShowHistory prints when the service has run where, and why it has left. Every node keeps the history, so a node that
-// cannot be asked is only mentioned.
+// ShowHistory prints when the service has run on which node, and why it left. Every node stores the history, so an
+// unreachable node only causes a warning.
 func (j *Job) ShowHistory() error {
 	defer j.close()
 	var history servicefile.History

@@ -11,11 +11,12 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// WhileStopped stops the service, calls work, and starts the service again where it was. why is for its history, and for
-// health, which raises no alarm meanwhile. A paused service stays paused, and gets back only the units that were active.
+// WhileStopped stops the service, calls work, and starts the service again on the same node. why is recorded in the
+// service's history, and tells health not to raise an alarm meanwhile. A paused service stays paused, and only the
+// units that were active are started again.
 //
-// It is a move to no node. The mode stays as it is, and a move ends by itself, so a service that is not paused starts
-// again within moveTTL also if this command is killed, or its node fails.
+// The stop is implemented as a move that bans the service from every node. The mode is unchanged and a move expires, so
+// a service that is not paused restarts within moveTTL even if this command is killed or its node fails.
 func (j *Job) WhileStopped(why string, work func() error) error {
 	defer j.close()
 	for _, host := range j.Hosts {
@@ -57,10 +58,10 @@ func (j *Job) WhileStopped(why string, work func() error) error {
 	return fmt.Errorf("%w\nThe nodes start the service by themselves as soon as they can", err)
 }
 
-// Maintain is WhileStopped for a resource that has no service, or a stopped one. A node that cannot be told of the work
-// only raises its alarm, so the work goes on without it.
+// Maintain is WhileStopped for a resource that has no service, or a stopped one. An unreachable node is skipped,
+// because the only consequence is that its health check raises an alarm.
 func (j *Job) Maintain(why string, work func() error) error {
-	if CheckName(j.Resource) != nil { // The agents take no order for such a name.
+	if CheckName(j.Resource) != nil { // The agents reject requests for such a name.
 		return work()
 	}
 	defer j.close()
@@ -72,17 +73,17 @@ func (j *Job) Maintain(why string, work func() error) error {
 	return j.inMaintenance(why, work)
 }
 
-// inMaintenance tells the nodes of work for which no service has to stop.
+// inMaintenance announces maintenance to the nodes while work runs, without stopping a service.
 func (j *Job) inMaintenance(why string, work func() error) error {
 	defer j.endMove()
 	j.renewStop(why)
 	return j.keepStopped(why, work)
 }
 
-// stopEverywhere returns when no node has the service.
+// stopEverywhere bans the service from all nodes, and waits until it has stopped.
 func (j *Job) stopEverywhere(why string) error {
 	for p := (progress{}); ; time.Sleep(pollPeriod) {
-		for _, n := range slices.Backward(j.activeFirst()) { // The holder comes last, so that no other node takes the service over.
+		for _, n := range slices.Backward(j.activeFirst()) { // The active node comes last, so that no other node takes the service over.
 			if err := n.ask(request{Step: stepBan, Why: why}); err != nil {
 				return err
 			}
@@ -97,8 +98,8 @@ func (j *Job) stopEverywhere(why string) error {
 	}
 }
 
-// keepStopped renews the move for as long as work takes. While the command waits for a node that has died, the move ends
-// and another node may start the service. That service is left alone, and work then fails and says so.
+// keepStopped renews the ban while work runs. If the command blocks on a node that has died, the ban expires and
+// another node may start the service. That service is left running, and work then fails with its own error.
 func (j *Job) keepStopped(why string, work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
@@ -121,7 +122,7 @@ func (j *Job) renewStop(why string) {
 	})
 }
 
-// dropFailing does something on each node, and goes on without the nodes on which it fails.
+// dropFailing calls do for each node, and drops the nodes for which it fails.
 func (j *Job) dropFailing(do func(*node) error) {
 	for _, n := range slices.Clone(j.nodes) {
 		if err := do(n); err != nil {
@@ -130,7 +131,8 @@ func (j *Job) dropFailing(do func(*node) error) {
 	}
 }
 
-// pollSurvivors has fresh answers of all nodes that still answer, even if one has kept the command waiting.
+// pollSurvivors refreshes the state of all nodes, and drops those that fail. It polls again after a drop, because the
+// wait for the failed node has made the other answers stale.
 func (j *Job) pollSurvivors() {
 	for before := -1; before != len(j.nodes); {
 		before = len(j.nodes)
@@ -157,7 +159,8 @@ func (j *Job) startAgain(from *node, why string) error {
 	return nil
 }
 
-// startActiveUnits leaves the other units alone, because the administrator may have stopped them to change their programs.
+// startActiveUnits starts the units that were active before the maintenance. The others stay down, because the
+// administrator may have stopped them on purpose during the pause.
 func (j *Job) startActiveUnits(n *node, active []string) error {
 	if err := n.ask(request{Step: stepStartUnits, Units: active}); err != nil {
 		return fmt.Errorf("%w\nThe service is on %s again, and stays paused. Repair that unit before you resume it", err, n.name)

@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// Move hands the service, or else the role of the Primary, to a node. With "" it chooses one. The first of Hosts is this
-// node, and only the nodes that are connected to it take part.
+// Move moves the service to the node to, or the Primary role if there is no service to move. If to is empty, Move
+// chooses a node. Hosts[0] is this node, and only the nodes that are connected to it take part.
 func (j *Job) Move(to string) error {
 	defer j.close()
 	own, err := j.reach(j.Hosts[0])
@@ -94,7 +94,7 @@ func (j *Job) anyTarget(s *servicefile.Service, from *node) (*node, error) {
 	return nil, errors.Join(reasons...)
 }
 
-// cannotTake says why a move to a node is not worth a try. s is nil if only the role moves.
+// cannotTake returns why a move to n would fail, or nil. s is nil if only the role moves.
 func (j *Job) cannotTake(n *node, s *servicefile.Service) error {
 	switch {
 	case n.Down != "":
@@ -151,15 +151,16 @@ func (j *Job) moveService(from, to *node) error {
 
 func (j *Job) endMove() {
 	for _, n := range j.nodes {
-		_ = n.do(stepEndMove) // A move also ends by itself.
+		_ = n.do(stepEndMove) // A move also expires by itself.
 	}
 }
 
-// steer has the promoters bring the service to a node, and waits until it runs there. why is as in servicefile.Move.
+// steer tells the promoters to move the service to a node, and waits until it runs there. why is as in
+// servicefile.Move.
 func (j *Job) steer(to *node, why string) error {
 	failedBefore := to.failures()
 	for p := (progress{}); ; time.Sleep(pollPeriod) {
-		for _, n := range slices.Backward(j.activeFirst()) { // The holder lets go when all others know who is next.
+		for _, n := range slices.Backward(j.activeFirst()) { // The active node stops only after all others know which node is next.
 			if n == to {
 				if err := n.ask(request{Step: stepPrefer, Why: why}); err != nil {
 					return err

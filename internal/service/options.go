@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file reads the parts of a service as the command line has them.
+// This file parses the command-line options that define a service.
 
 var resourceName = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 

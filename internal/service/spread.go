@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file brings a service to the nodes that "urbdadm apply" adds or changes.
+// This file installs a service on the nodes that "urbdadm apply" adds or changes.
 
 // A PlannedVolume is a volume as a node has it when apply has ended.
 type PlannedVolume struct {
@@ -20,8 +20,8 @@ type PlannedVolume struct {
 	HasDisk bool   `json:"HasDisk"`
 }
 
-// CheckSpread changes nothing. It returns what would make Spread fail, or else the lines that a plan has to show.
-// planned has the volumes of each host.
+// CheckSpread is the dry run of Spread. It returns the error with which Spread would fail, or else the lines for
+// apply's plan. planned has the volumes of each host.
 func (j *Job) CheckSpread(planned map[string][]PlannedVolume) (lines []string, _ error) {
 	defer j.close()
 	s, receivers, err := j.reachReceivers()
@@ -49,7 +49,7 @@ func (j *Job) CheckSpread(planned map[string][]PlannedVolume) (lines []string, _
 	return lines, nil
 }
 
-// Spread gives the service to the nodes that lack it, or lack systemd's files for it. It stays where it is.
+// Spread installs the service on the nodes that lack it or its unit files. A running service is not moved.
 func (j *Job) Spread(planned map[string][]PlannedVolume) error {
 	defer j.close()
 	s, receivers, err := j.reachReceivers()
@@ -71,7 +71,7 @@ func (j *Job) Spread(planned map[string][]PlannedVolume) error {
 	return nil
 }
 
-// reachReceivers returns the service, and the nodes on which it is installed anew. There are none without a service.
+// reachReceivers returns the service, and the nodes on which it has to be installed. Without a service there are none.
 func (j *Job) reachReceivers() (*servicefile.Service, []*node, error) {
 	for _, host := range j.Hosts {
 		if _, err := j.reach(host); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file finds out before a set-up whether all units of a service can be kept to one node.
+// This file checks, before a service is set up, whether all of its units can be confined to one node.
 
 func (s *nodeState) checkUnits(ctx context.Context, name string, want *servicefile.Service) error {
 	set, err := promoter.FindMembers(ctx, name, want)
@@ -47,13 +47,14 @@ func (s *nodeState) checkUnits(ctx context.Context, name string, want *servicefi
 	return s.checkOrder(ctx, name, want.Units)
 }
 
-// checkOrder finds named units whose own files ask for the reverse order. systemd would take that for a cycle.
+// checkOrder finds named units whose own After= settings contradict the order of the --unit options. systemd would see
+// an ordering cycle.
 func (s *nodeState) checkOrder(ctx context.Context, name string, units []string) error {
-	var present []string // The order of these comes from our own files.
+	var present []string // The order among these units comes from urbd's own drop-ins.
 	if old, _ := servicefile.Read(name); old != nil {
 		present = old.Units
 	}
-	var after [][]string // It has the units that each of the earlier ones follows.
+	var after [][]string // after[i] is the After= list of units[i].
 	for _, later := range units {
 		all, err := systemd.Properties(ctx, later)
 		if err != nil {
@@ -73,7 +74,7 @@ func (s *nodeState) checkOrder(ctx context.Context, name string, units []string)
 	return nil
 }
 
-// unitErrors returns why a service that has passed check is not to be set up all the same.
+// unitErrors returns the problems with units that the nodes have found during check. Any of them prevents the set-up.
 func (j *Job) unitErrors() error {
 	var all []error
 	for _, n := range j.nodes {

@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
-// checkedDisk reads a lower disk past the daemon, and notes the blocks that do not fit their stored checksums. It still
-// returns them: the side that gives way has no other copy of its own writes.
+// checkedDisk reads a lower disk directly, and records the blocks that fail their stored checksums. It still returns
+// those blocks, because the split-brain victim has no other copy of its own writes.
 type checkedDisk struct {
 	file    *os.File
 	plan    *checksum.Plan // It is nil if the disk has no checksums.
@@ -22,7 +22,7 @@ type checkedDisk struct {
 	corrupt CorruptBlocks
 }
 
-// CorruptBlocks has the offsets of blocks that do not fit their checksums, in ascending order.
+// CorruptBlocks has the offsets of blocks that fail their checksums, in ascending order.
 type CorruptBlocks []int64
 
 func (r CorruptBlocks) String() string {
@@ -82,8 +82,8 @@ func (d *checkedDisk) fits(block []byte, at int64) bool {
 	return sum == checksum.Unknown || sum == checksum.Of(block)
 }
 
-// failsAgain reads a block again, and then its checksum. The daemon may be writing to the disk, but it makes the stored
-// checksum void before it changes a block.
+// failsAgain reads a block again, and then its checksum, to rule out a race. The daemon may be writing to the disk, but
+// it invalidates the stored checksum before it changes a block.
 func (d *checkedDisk) failsAgain(block []byte, at int64) bool {
 	first, again := d.checksumOf(at), make([]byte, len(block))
 	if dropCache(d.file) != nil || !d.read(again, uint64(at)) {
@@ -97,7 +97,7 @@ func (d *checkedDisk) failsAgain(block []byte, at int64) bool {
 	return d.plan != nil && d.checksumOf(at) == first && !d.fits(block, at)
 }
 
-// replaced is told of blocks whose content no longer comes from the disk.
+// replaced forgets the corrupt blocks in a range whose content no longer comes from the disk.
 func (d *checkedDisk) replaced(offset int64, length int) {
 	from, _ := slices.BinarySearch(d.corrupt, offset)
 	end, _ := slices.BinarySearch(d.corrupt, offset+int64(length))

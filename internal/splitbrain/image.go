@@ -27,9 +27,9 @@ type Image struct {
 	CorruptBlocks CorruptBlocks // These came from the base.
 }
 
-// BuildImage makes the new file path: a copy of base, which has the volume as it is now, with the saved blocks put
-// back. If the header has a digest, an image with another one is kept only with mayBeMixed, and so is one
-// with a block of base that does not fit its stored checksum.
+// BuildImage creates the file path as a copy of base, which has the volume as it is now, with the saved blocks put
+// back. It fails and removes the file if the image does not match the digest in the header, or has a block of base that
+// fails its stored checksum, unless mayBeMixed is set.
 func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bool) (built Image, err error) {
 	volume, err := os.Open(base)
 	if err != nil {
@@ -99,7 +99,7 @@ func (s *Saved) fill(ctx context.Context, image *os.File, volume *checkedDisk) (
 	return err == nil, err
 }
 
-// overlayWriter lays saved blocks over those of the base.
+// overlayWriter writes saved blocks over those of the base.
 type overlayWriter struct {
 	image io.WriterAt
 	base  *checkedDisk
@@ -110,7 +110,7 @@ func (o overlayWriter) WriteAt(p []byte, offset int64) (int, error) {
 	return o.image.WriteAt(p, offset)
 }
 
-// spaceCheckingWriter writes to a file without filling its file system.
+// spaceCheckingWriter writes to a file, and fails before it would fill the file system.
 type spaceCheckingWriter struct{ file *os.File }
 
 func (c spaceCheckingWriter) WriteAt(p []byte, offset int64) (int, error) {

@@ -13,9 +13,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// A repair keeps a file in the run directory, and locks it while it runs. For each volume whose
-// resync must not begin yet it has a second file, into which the handler writes when it refuses.
-// If the repair is killed its lock goes, and nothing is held any more.
+// A repair creates a file in the run directory, and locks it while it runs. For each volume whose resync must not begin
+// yet there is a second file, into which the handler writes when it refuses. If the repair is killed, the lock is
+// released and no resync is blocked any more.
 
 // progress is the content of the first file. It lets an interrupted repair be repeated although
 // the daemon, which has connected meanwhile, reports no split brain any more.
@@ -68,12 +68,12 @@ func (h *repairLock) note(p progress) error {
 	return errors.Join(err, h.file.Truncate(int64(len(text))))
 }
 
-// blockResync has the handler refuse the resync of a volume.
+// blockResync makes the handler refuse the resync of a volume.
 func (h *repairLock) blockResync(volume int) error {
 	return lockFile.WriteBytes(h.heldPath(volume), nil)
 }
 
-// refused reports whether the handler has done so.
+// refused reports whether the handler has refused the resync of a volume.
 func (h *repairLock) refused(volume int) bool {
 	text, _ := lockFile.ReadBytes(h.heldPath(volume))
 	return len(text) > 0
@@ -84,8 +84,8 @@ func (h *repairLock) release(volume int) error {
 	return atomicfile.RemoveVolatile(h.heldPath(volume))
 }
 
-// BlocksResync reports whether a running repair has yet to save blocks of a volume, and tells the
-// repair that the resync was about to begin. It is for the handler before-resync-target.
+// BlocksResync reports whether a running repair has yet to save blocks of a volume, and if so tells the repair that the
+// resync was about to begin. The handler before-resync-target calls it.
 func BlocksResync(runDir, resource string, volume int) bool {
 	f, err := lockFile.Open(lockPath(runDir, resource), os.O_RDONLY, 0)
 	if err != nil {

@@ -29,7 +29,7 @@ type Node interface {
 	ConnectKept(context.Context) error
 }
 
-// Repair ends a split brain on the node that gives way.
+// Repair ends a split brain on the victim, which is the node whose changes are discarded.
 type Repair struct {
 	Node     Node
 	Resource string
@@ -45,7 +45,7 @@ type Repair struct {
 
 	lock    *repairLock
 	volumes []*savedVolume
-	held    []*savedVolume // Their second part has not been saved yet.
+	held    []*savedVolume // The peer's blocks have not been saved yet for these.
 }
 
 const (
@@ -55,8 +55,8 @@ const (
 	// In a cluster, a volume may look as if it needed no resync until the nodes have decided on one.
 	decisionTime = 2 * time.Second
 
-	// After these times without a connection, the other node is taken to be StandAlone. It is
-	// after a split brain; after a refused resync it should come back by itself.
+	// After these times without a connection, the other node is assumed to be StandAlone. That is usual after a split
+	// brain, whereas after a refused resync it should reconnect by itself.
 	firstConnectGrace, laterConnectGrace = 2 * time.Second, 30 * time.Second
 )
 
@@ -270,7 +270,7 @@ func (r *Repair) awaitResync(ctx context.Context) error {
 	})
 }
 
-// poll looks at the resource and its connection to the kept node until done says so.
+// poll calls done with the resource and its connection to the kept node, until done returns true or an error.
 func (r *Repair) poll(ctx context.Context, done func(*control.Resource, *control.Connection) (bool, error)) error {
 	for {
 		now, err := r.Node.Look()
@@ -294,15 +294,15 @@ func (r *Repair) printSavedFiles() {
 	for _, s := range r.volumes {
 		if slices.Contains(r.held, s) {
 			fmt.Fprintf(r.Out, "For volume %d only the changes of %s are saved: it needed no resync, or the daemon runs no handlers.\n", s.disk.Volume, r.Self)
-			_ = r.lock.release(s.disk.Volume) // Without the lock the file holds nothing back.
+			_ = r.lock.release(s.disk.Volume) // Without the lock the file blocks nothing.
 		}
 		fmt.Fprintf(r.Out, "To get files back from the discarded side: urbdadm split-brain-image %s IMAGE\n", s.path)
 	}
 	fmt.Fprintln(r.Out, "Do that soon: after a write to a block that was not saved, no exact image can be built.")
 }
 
-// connectOthers has this node look for the other peers again. It does so after the resync, so
-// that a peer with the discarded data cannot become its source.
+// connectOthers reconnects this node to the other peers. It does so after the resync, so that a peer with the discarded
+// data cannot become its source.
 func (r *Repair) connectOthers(before *control.Resource) error {
 	for i := range before.Connections {
 		c := &before.Connections[i]

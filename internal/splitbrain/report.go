@@ -48,7 +48,7 @@ func refusedForRoles(c *control.Connection) bool {
 	return c.Info.State != genl.Connected && c.Facts.Cause == state.CauseTwoPrimaries
 }
 
-// reportTwoWriters tells of nodes that have refused each other before they could compare their data.
+// reportTwoWriters describes nodes that have refused each other before they could compare their data.
 func reportTwoWriters(w io.Writer, r *control.Resource, c *control.Connection, self string) {
 	peer := c.Net.Name
 	own, _ := changed(c)

@@ -24,7 +24,7 @@ type Disk struct {
 	Placement  md.Placement
 }
 
-// savedVolume is the file with the blocks of one volume, while a repair writes it.
+// savedVolume is the file with the saved blocks of one volume, while a repair writes it.
 type savedVolume struct {
 	disk    Disk
 	path    string

@@ -28,7 +28,7 @@ const (
 type part uint64
 
 const (
-	ownBlocks  part = 1 // what the node that gave way had changed
+	ownBlocks  part = 1 // what the victim had changed
 	peerBlocks part = 2 // what only the node that was kept had changed
 )
 
@@ -39,7 +39,7 @@ func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 type Header struct {
 	Resource string    `json:"resource"`
 	Volume   int       `json:"volume"`
-	Node     string    `json:"node"` // that gave way
+	Node     string    `json:"node"` // the victim
 	Kept     string    `json:"kept"`
 	Size     uint64    `json:"size"` // of the volume, bytes
 	Saved    time.Time `json:"saved"`

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// This file lets the commands ask the running witness for what its folder cannot tell.
+// This file is the admin socket, through which the commands ask the running witness for what is not in its folder.
 
 type adminRequest struct {
 	SendTest bool `json:"SendTest"`

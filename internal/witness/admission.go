@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// A admissionQueue holds the connections of callers that have no link yet. It is all that strangers can occupy. When it is full,
-// a newcomer takes the place of the oldest caller of the largest party. So those who crowd it push out only each other.
+// An admissionQueue holds the connections of callers that have no link yet. It bounds what unauthenticated callers can
+// occupy. When it is full, a new caller evicts the oldest caller of the largest group, so those who flood it evict only
+// each other.
 type admissionQueue struct {
 	limit int
 
@@ -17,7 +18,7 @@ type admissionQueue struct {
 	groups  map[groupKey]*callerGroup
 }
 
-// A callerGroup is the callers from one network, either those that have named a site of ours or those that have not.
+// A callerGroup is the callers from one network. Those that have named a known site form a separate group.
 type callerGroup struct {
 	key  groupKey
 	size int
@@ -59,7 +60,7 @@ func (l *admissionQueue) enter(conn net.Conn) *caller {
 	return c
 }
 
-// promote notes that a caller has named a site of ours.
+// promote moves a caller that has named a known site into the group of such callers.
 func (l *admissionQueue) promote(c *caller) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +70,7 @@ func (l *admissionQueue) promote(c *caller) {
 	}
 }
 
-// leave frees a caller's seat. It may be called again.
+// leave removes a caller from the queue. It may be called again.
 func (l *admissionQueue) leave(c *caller) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

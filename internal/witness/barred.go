@@ -11,12 +11,12 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// This file remembers the resources whose keys have been replaced. A key that is only forgotten would register its resource
-// anew, when a server that has left is switched on again.
+// This file stores the resources whose keys have been replaced. If the witness merely forgot such a key, a removed
+// server would register the resource again when it is switched on.
 
 var barredFile = stored.Kind{IsPrivate: true, Next: "It is written anew when keys of that site are next replaced"}
 
-// maxBarred is how many resources a site's file names. The oldest give way.
+// maxBarred is how many resources a site's file lists. The oldest are dropped.
 const maxBarred = 1000
 
 type barredList struct {
@@ -40,7 +40,7 @@ func (s *site) isBarred(n link.Number) bool {
 	return slices.Contains(s.barred, n.String())
 }
 
-// bar makes all keys of a resource useless.
+// bar revokes all keys of a resource.
 func (s *site) bar(n link.Number) error {
 	s.barring.Lock()
 	defer s.barring.Unlock()

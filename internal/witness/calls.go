@@ -10,8 +10,9 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// This file dials servers that have no link, because they may be unable to dial the witness. It dials only what the
-// operator has named, and addresses from which a server has come. So a site cannot aim the witness at other machines.
+// This file dials servers that have no link, because they may be unable to dial the witness. It dials only addresses
+// that the operator has named, and addresses from which a server has connected. So a site cannot aim the witness at
+// other machines.
 
 // A call is the state of one address. The site's lock guards it.
 type call struct {

@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file gives a voter's core the commands that "urbdadm adjust" would give on a tie-breaker, and keeps its votes.
+// This file gives a voter's core the commands that "urbdadm adjust" would give on a tie-breaker, and stores its votes.
 
 // A volume is one that the core has.
 type volume struct {
@@ -23,8 +23,8 @@ type volume struct {
 	isLeaving bool        // The core has been told to remove it.
 }
 
-// highWaterGrid has the sightings of all busy resources stored at a few moments, in ns. With the core's own wait
-// that is at most half a second after a tick.
+// highWaterGrid batches the writes of the high-water marks of all busy resources to multiples of this time, in ns. With
+// the core's own delay, a mark is stored at most half a second after a tick.
 const highWaterGrid = 250e6
 
 func optionsOf(desc *link.Resource) replication.ResOpts {
@@ -44,7 +44,7 @@ func netOf(desc *link.Resource) *replication.NetConf {
 	return &ours
 }
 
-// configure has the core follow a description and the registration.
+// configure adjusts the core to a server's description and to the registration.
 func (v *voter) configure(desc *link.Resource, servers uint32) {
 	isNew := len(v.peers) == 0
 	if options := optionsOf(desc); options != v.options {
@@ -91,7 +91,7 @@ func (v *voter) addPeer(node uint8, desc *link.Resource) {
 	v.command(replication.Command{Kind: replication.CmdConnect, Peer: node}, nil)
 }
 
-// removePeer removes a server. If the core is not through with it, the next description tries again.
+// removePeer removes a server. If the core cannot delete it yet, the next description tries again.
 func (v *voter) removePeer(node uint8) {
 	if c := v.sessionOf(node); c != nil {
 		v.lose(c, link.ErrNoMember)
@@ -104,7 +104,7 @@ func (v *voter) removePeer(node uint8) {
 	}
 }
 
-// setDisklessPeers tells the core, for some of the servers, whether they are meant to have a disk.
+// setDisklessPeers tells the core, for the given servers, whether they are configured as diskless.
 func (v *voter) setDisklessPeers(d *volume, servers uint32) {
 	for node := range v.peers {
 		if bit := uint32(1) << node; servers&bit != 0 {
@@ -164,7 +164,7 @@ func (v *voter) sweepVotes() {
 	}
 }
 
-// store writes a vote or sightings, and then tells the core.
+// store writes a vote or the high-water marks in the background, and then tells the core.
 func (v *voter) store(x replication.StoreVote) {
 	file, write := v.r.voteFile(uint16(x.Vol)), votes.Store
 	if x.Of == replication.OfHighWaterMarks {

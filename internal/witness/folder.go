@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// A Folder has all that a witness keeps:
+// A Folder has all that a witness stores:
 //
 //	sites.json                            the sites and their tokens. Only commands change it, and a running witness follows
 //	notify.json, notify-book.json         where messages go, and which have been sent (messages.go)
@@ -48,7 +48,7 @@ type siteList struct {
 	Sites []siteEntry `json:"sites"`
 }
 
-// registration is what has to outlast a restart of what the servers have said.
+// A registration is the part of the servers' descriptions that has to survive a restart.
 type registration struct {
 	Name    string           `json:"name"`
 	Node    uint8            `json:"node"`    // The witness's node-id.

@@ -6,11 +6,12 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// This file decides which servers a resource has. A key does not prove that: a server that was replaced still has its key,
-// and a configuration in which it is a member.
+// This file decides which servers a resource has. A key does not prove membership: a server that was replaced still has
+// its key, and a configuration in which it is a member.
 //
-// A server has left when the other servers have taken it out of their configuration and out of the record. Either alone is
-// too little. A server names no peer while its connection is made anew, and one that has lost its vote is no voter for a while.
+// A server has left when the other servers have removed it from both their configuration and the record. Neither is
+// enough alone: a server names no peer while its connection is being recreated, and a server that has lost its vote is
+// not a voter for a while.
 //
 // All sets have a bit for each node-id.
 
@@ -22,7 +23,7 @@ func (r *resource) voters() uint32 {
 	return r.voter.core.Voters()
 }
 
-// linkedClaims returns the servers that each server with a link names.
+// linkedClaims returns, for each server with a link, the set of servers that its description names.
 func (r *resource) linkedClaims() map[uint8]uint32 {
 	claims := map[uint8]uint32{}
 	if r.voter != nil {
@@ -35,8 +36,8 @@ func (r *resource) linkedClaims() map[uint8]uint32 {
 	return claims
 }
 
-// namedIn returns the servers that some claims name. The claim of a server does not count if it has no vote, and a server
-// that it names itself does not name it.
+// namedIn returns the union of the claims. It ignores the claim of a server that has no vote and is not named in return
+// by one of the servers that it names.
 func (r *resource) namedIn(claims map[uint8]uint32) (named uint32) {
 	voters := r.voters()
 	for node, names := range claims {
@@ -75,7 +76,7 @@ func (r *resource) registered(named uint32) map[uint8]server {
 	return next
 }
 
-// dropLeavers takes out the servers that have left with a change of the record.
+// dropLeavers removes the servers that a change of the record has removed.
 func (r *resource) dropLeavers() {
 	claims := r.linkedClaims()
 	named := r.namedIn(claims)

@@ -17,8 +17,8 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// This file is "urbd witness notify". The witness tells what no server can: that a whole site is dark, and that its own
-// folder fails.
+// This file implements "urbd witness notify". The witness reports what no server can: that a whole site is down, and
+// that its own folder fails.
 
 func (f Folder) settingsPath() string    { return filepath.Join(string(f), "notify.json") }
 func (f Folder) notifyStatePath() string { return filepath.Join(string(f), "notify-book.json") }
@@ -111,13 +111,14 @@ func (c *Command) testMessages() error {
 	return err
 }
 
-// An notifyConfig is what the messages need of the folder.
+// notifyConfig is what the messages need from the folder.
 type notifyConfig struct {
 	settings *notifyfile.Settings
 	sites    []siteEntry
 }
 
-// readNotifyConfig keeps the last audience while the folder fails, because that is what has to be told.
+// readNotifyConfig reloads the notifyConfig. It keeps the previous one while the folder fails, because that failure has
+// to be reported.
 func (w *Witness) readNotifyConfig() {
 	s, err := notifyfile.Read(w.Folder.settingsPath())
 	if err != nil {
@@ -153,7 +154,7 @@ func (w *Witness) sendMessages() {
 	}
 }
 
-// announce sends a test by new settings.
+// announce sends a test message with new settings.
 func (w *Witness) announce(s *notifyfile.Settings) {
 	channels := sender.Channels(s)
 	for i, failure := range sender.SendTest(w.ctx, machineName(), s).Failures {
@@ -163,10 +164,10 @@ func (w *Witness) announce(s *notifyfile.Settings) {
 	}
 }
 
-// poll takes no lock that is held while the disk is used.
+// poll returns the witness's findings. It takes no lock that is held during disk I/O.
 func (w *Witness) poll(sites []siteEntry) (poll alerts.Poll) {
 	if why := w.FolderTrouble(); why != "" {
-		poll.Hides = func(alerts.Details) bool { return true } // A folder that is lost takes its sites along.
+		poll.Hides = func(alerts.Details) bool { return true } // If the folder is lost, the state of its sites is unknown.
 		poll.Observations = append(poll.Observations, alerts.Observation{Topic: "witness-folder", Level: alerts.Warning, Details: alerts.Details{Kind: "witness-folder",
 			Reason: "The folder of the witness cannot take a vote: " + why + ".", Risk: "No pair can fail over by this witness.",
 			Next: "Make the folder writable, with room to spare. If its files are lost, make new tokens, and give them to 'urbdadm apply --witness'."}})

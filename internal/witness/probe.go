@@ -15,17 +15,18 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// This file finds out whether a vote could be stored, and tells the servers. While they are well they need no vote, so a
-// folder that has failed would otherwise show only in a fail-over.
+// This file checks whether a vote could be stored, and tells the servers. While both servers are healthy the witness
+// stores no vote, so a failed folder would otherwise show only in a failover.
 
 const (
-	// probeTimeout is how long a look at the folder may take.
+	// probeTimeout is how long one probe of the folder may take.
 	probeTimeout = 10 * time.Second
 
-	// probeWritesEvery is the time between two writes that only try the folder. It may be on a memory card, which wears.
+	// probeWritesEvery is the interval between two test writes. The folder may be on a memory card, which wears.
 	probeWritesEvery = time.Minute
 
-	// probeName is the name of a vote that never exists. votes.Probe writes a draft beside it, and removes that.
+	// probeName is the name of a vote that never exists. votes.Probe writes a temporary file beside it, and removes
+	// that.
 	probeName = "probe"
 )
 
@@ -86,8 +87,8 @@ func (w *Witness) folderChanged(why string) {
 	}
 }
 
-// storeFailed notes that a vote or sightings could not be stored. The core does not repeat a store of sightings, so the
-// voter probes the resource's own folder until that works again.
+// storeFailed records that a vote or the high-water marks could not be stored. The core does not retry the marks, so
+// the voter probes the resource's own folder until that works again.
 func (v *voter) storeFailed(err error) {
 	if v.storeFails {
 		return
@@ -108,7 +109,7 @@ func (v *voter) storeFailed(err error) {
 	}()
 }
 
-// sendStatus sends the news to each server that has not got them.
+// sendStatus sends the current status to each server that does not have it yet.
 func (v *voter) sendStatus() {
 	news := link.Status{CannotStore: v.storeFails || v.r.site.w.FolderTrouble() != ""}
 	for node, p := range v.peers {

@@ -28,15 +28,16 @@ type resource struct {
 
 	mu       sync.Mutex
 	log      zerolog.Logger
-	stored   registration // It has no servers until it is on the disk.
-	weight   int          // What it counts against the limit of its site.
+	stored   registration // It has no servers until it has been written.
+	weight   int          // How much it counts against the limit of its site.
 	voter    *voter       // It is nil until a server comes, and after a crash.
 	isClosed bool
 	// isUnstored says that the file lacks the last change of stored, so the next description writes it again.
 	isUnstored bool
 }
 
-// linkSummary is what calls.go may know of a resource without its lock, which may be held while the disk is slow.
+// linkSummary is the state of a resource's links, published for readers that must not take its lock, which may be held
+// during slow disk I/O.
 type linkSummary struct {
 	linked []uint8  // By node-id.
 	absent []string // The addresses of the other servers.
@@ -134,8 +135,8 @@ func (r *resource) close() {
 	r.stopVoter()
 }
 
-// remove deletes the resource for one of its servers, and with bars makes its keys useless. The registration goes last, so
-// that no votes are left which no limit counts.
+// remove deletes the resource at the request of one of its servers, and with bars revokes its keys. The registration
+// goes last, so that no votes remain which the site's limit does not count.
 func (r *resource) remove(by uint8, bars bool) error {
 	err := r.do(func() error {
 		if _, isMember := r.stored.Servers[by]; !isMember && len(r.stored.Servers) > 0 {
@@ -187,8 +188,8 @@ func (r *resource) admit(c *session, hello *link.Hello) error {
 	})
 }
 
-// follow takes a server's description. The resource has the servers that members.go gives it, and the volumes that any
-// of them has named last. So a change takes full effect when all servers have made it.
+// follow applies a server's description. The resource has the servers that members.go gives it, and the volumes that
+// any of them has named last. So a change takes full effect when all servers have made it.
 func (r *resource) follow(c *session, desc *link.Resource) error {
 	if err := desc.Check(c.id.Node); err != nil {
 		return err
@@ -234,7 +235,7 @@ func (r *resource) store(next registration, servers uint32) error {
 	if err == nil && (r.isUnstored || !bytes.Equal(text, old)) {
 		r.site.useDisk(func() { err = registrationFile.WriteBytes(r.path(), text) })
 	}
-	if err != nil && (more > 0 || !slices.Equal(next.volumes(), r.stored.volumes())) { // A full disk still takes the votes that it has.
+	if err != nil && (more > 0 || !slices.Equal(next.volumes(), r.stored.volumes())) { // A full disk can still overwrite the existing votes.
 		r.site.reserve(-more)
 		return fmt.Errorf("%w: %w", link.ErrCannotStore, err)
 	}
@@ -244,7 +245,7 @@ func (r *resource) store(next registration, servers uint32) error {
 	return nil
 }
 
-// serve passes on what a server sends, until its link ends.
+// serve passes a server's frames to the core, until its link ends.
 func (r *resource) serve(c *session) {
 	var err error
 	for err == nil {

@@ -17,7 +17,7 @@ import (
 var level = wire.Level{Version: link.Version, Features: wire.FeaturesOfUrbd}
 
 const (
-	// maxUnsent is how many bytes may wait for a server that takes nothing, beyond what TCP holds.
+	// maxUnsent is how many bytes may be queued for a server that does not read, beyond TCP's buffer.
 	maxUnsent = 128 << 10
 
 	// linger is how long a server gets to take the last packets of a link that has been ended, and to close.
@@ -30,7 +30,7 @@ type session struct {
 	tcp, secure net.Conn
 	release     release.Level  // Of the server.
 	desc        *link.Resource // The server's last description.
-	lastStatus  link.Status    // The last news that the server was sent.
+	lastStatus  link.Status    // The last status that the server was sent.
 
 	room     []byte    // For a frame. It belongs to the goroutine that reads.
 	received [2][]byte // The beginning of the next packet, by link.Channel.

@@ -15,8 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// A site is the resources of one token. It has its own share of all that it could use up: memory, descriptors and disk
-// by its limit of volumes, and a limit each on its packets, its writes to the disk and its log.
+// A site is the set of resources that share one token. It has its own quota of everything that it could exhaust:
+// memory, descriptors and disk space through its limit of volumes, and rate limits on its packets, its disk writes and
+// its log.
 type site struct {
 	w      *Witness
 	number link.Number
@@ -28,7 +29,7 @@ type site struct {
 	resources map[link.Number]*resource
 	weight    int // The sum over the resources.
 	isStopped bool
-	busyUntil time.Time // When the site will have paid for the packets that it has sent.
+	busyUntil time.Time // The rate limiter: when the packets received so far are paid off.
 	calls     map[string]*call
 	given     []string // The addresses that the operator wants dialed.
 	barred    []string // The numbers of the resources whose keys have been replaced, the oldest first.
@@ -39,8 +40,8 @@ type site struct {
 const (
 	storesAtOnce = 8
 
-	// A site may send so many packets in a second for each volume of its limit, and save up for packetBurst. An idle
-	// resource sends less than one, and one that is read all the time about ten.
+	// A site may send packetsPerVolume packets per second for each volume of its limit, with bursts worth packetBurst.
+	// An idle resource sends less than one, and one that is read all the time about ten.
 	packetsPerVolume = 20
 	packetBurst      = 10 * time.Second
 
@@ -117,7 +118,7 @@ func (s *site) isFull() bool {
 	return s.weight >= s.w.SiteLimit
 }
 
-// throttle charges the site for some packets, and waits if it has sent too many.
+// throttle charges the site for some packets, and sleeps if it has exceeded its rate.
 func (s *site) throttle(packets int) {
 	now := time.Now()
 	s.mu.Lock()
@@ -132,22 +133,23 @@ func (s *site) throttle(packets int) {
 	}
 }
 
-// isThrottled reports whether pay would wait. Callers must not wait, because nothing bounds their number.
+// isThrottled reports whether throttle would sleep. New callers are then dropped instead, because nothing bounds their
+// number.
 func (s *site) isThrottled() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Until(s.busyUntil) > packetBurst
 }
 
-// useDisk runs f when the site has a turn at the disk. Each call may hold a thread.
+// useDisk runs f when one of the site's storesAtOnce slots is free. Each call may block a thread.
 func (s *site) useDisk(f func()) {
 	s.stores <- struct{}{}
 	defer func() { <-s.stores }()
 	f()
 }
 
-// serve does what a caller wishes who has proved its key. It calls linked if the caller has got a link, which it then
-// serves until its end.
+// serve handles an authenticated caller. If the caller gets a link, serve calls linked, and serves the link until it
+// ends.
 func (s *site) serve(c *session, linked func()) {
 	var hello link.Hello
 	if link.ReadMessage(c.secure, &hello) != nil || s.isThrottled() {
@@ -169,7 +171,7 @@ func (s *site) serve(c *session, linked func()) {
 	_, _ = c.secure.Write(link.MessageFrame(answer)) // A caller who has gone needs no answer.
 }
 
-// handleHello carries out a wish. It returns the resource if the wish was for a link.
+// handleHello carries out the intent of a hello. It returns the resource if the caller wants a link.
 func (s *site) handleHello(c *session, hello *link.Hello) (*resource, error) {
 	c.release = hello.Release
 	if err := release.Accept("the server", c.release); err != nil {

@@ -27,7 +27,7 @@ type voter struct {
 
 	replies map[uint64]func(replication.Reply) // By the ID of the command.
 	lastID  uint64
-	later   []func() // What follows from effects. It steps the core, which it must not while the effects are read.
+	later   []func() // Work that follows from effects. It steps the core, which is not allowed while the effects are being read.
 	timer   *time.Timer
 	timerAt int64
 
@@ -45,7 +45,8 @@ type peer struct {
 	pingAt    int64    // When a ping is to go out that the core has handed over early, or 0.
 }
 
-// pingGrid lets the pings of all idle links go out at a few moments, in ns. Each is early by less than the least ping-timeout.
+// pingGrid batches the pings of all idle links to multiples of this time, in ns. Each is early by less than the
+// smallest ping-timeout.
 const pingGrid = 100e6
 
 var epoch = time.Now()
@@ -70,7 +71,7 @@ func newVoter(r *resource, desc *link.Resource) *voter {
 	return v
 }
 
-// resume runs f for another goroutine, unless the voter has been stopped.
+// resume runs f under the resource's lock, from another goroutine, unless the voter has been stopped.
 func (v *voter) resume(f func()) {
 	_ = v.r.do(func() error { // A resource that is closed has stopped its voter.
 		if v.r.voter == v {

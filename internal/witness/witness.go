@@ -31,7 +31,7 @@ type Config struct {
 	SiteLimit int // Zero stands for DefaultSiteLimit.
 	Log       zerolog.Logger
 
-	MessagePeriod time.Duration // The time between two looks for messages. Zero stands for the default.
+	MessagePeriod time.Duration // The interval between two polls for messages. Zero stands for the default.
 }
 
 // A Witness serves the sites of one folder.
@@ -40,7 +40,7 @@ type Witness struct {
 	lock       *os.File
 	admission  admissionQueue
 	tasks      sync.WaitGroup
-	sampledLog zerolog.Logger // For what anybody can cause.
+	sampledLog zerolog.Logger // Rate-limited, for events that anybody can cause.
 
 	folderTrouble atomic.Value // The string that FolderTrouble returns.
 	notifyConfig  atomic.Pointer[notifyConfig]
@@ -78,7 +78,7 @@ func Open(c Config) (*Witness, error) {
 	return w, nil
 }
 
-// admissionLimit leaves most descriptors to the links.
+// admissionLimit returns the size of the admission queue, which leaves most descriptors to the links.
 func admissionLimit() int {
 	limit := unix.Rlimit{Cur: 1024}
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // Without an answer, the usual limit is assumed.
@@ -147,7 +147,7 @@ func (w *Witness) reload() error {
 	select {
 	case w.reloading <- struct{}{}:
 		defer func() { <-w.reloading }()
-	case <-time.After(time.Second): // Strangers get here, and must not pile up behind a slow disk.
+	case <-time.After(time.Second): // Unauthenticated callers get here, and must not pile up behind a slow disk.
 		return nil
 	}
 	info, _ := os.Stat(w.Folder.sitesPath()) // Reading the file reports the error.
@@ -182,8 +182,8 @@ func (w *Witness) reload() error {
 	return nil
 }
 
-// drop stops a site that is no longer in the folder. After the loss of the folder the witness could go on until its next
-// start. It does not, so that the servers tell of the loss while they are both well.
+// drop stops a site that is no longer in the folder. After the loss of the folder the witness could keep voting until
+// its next start. It does not, so that the servers report the loss while both are still healthy.
 func (w *Witness) drop(s *site, isLost bool) {
 	s.stop()
 	if isLost {
@@ -193,7 +193,8 @@ func (w *Witness) drop(s *site, isLost bool) {
 	s.log.Info().AnErr("error", os.RemoveAll(w.Folder.ofSite(s.number))).Msg("the token is revoked")
 }
 
-// answer serves a connection until it ends, whichever end has dialed. linked is nil, or is told when a link is up.
+// answer serves a connection until it ends, whichever end has dialed. linked is called when a link is up, and may be
+// nil.
 func (w *Witness) answer(c *caller, linked func(link.ID)) {
 	defer c.conn.Close()
 	defer w.admission.leave(c)

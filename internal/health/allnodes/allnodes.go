@@ -1,4 +1,4 @@
-// Package allnodes makes one picture of a cluster from what "urbdadm health" says on each node.
+// Package allnodes merges the reports of "urbdadm health" on each node into one overview of the cluster.
 //
 //	each node --ssh.go--> health.NodeReport --+-- table.go:    a row for each resource and node
 //	                                          +-- findings.go: each cause once
@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// An Overview is all that "health --all-nodes" says. It is also its JSON.
+// An Overview is the result of "health --all-nodes", and its JSON output.
 type Overview struct {
 	Level    health.Level `json:"level"`
 	Summary  string       `json:"summary"`

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// A Finding is one cause, in the words of the first of the nodes that see it.
+// A Finding is one root cause, with the text of the first node that reports it.
 type Finding struct {
 	Resource string   `json:"resource,omitempty"` // It is empty for a finding about a node.
 	Nodes    []string `json:"nodes"`
@@ -21,7 +21,7 @@ const (
 	nodeProblem health.Kind = "node-problem"
 )
 
-// Heading says what the finding is about, and whose words it has.
+// Heading names the subject of the finding, and the node whose text it has.
 func (f *Finding) Heading() string {
 	if f.Resource == "" {
 		return f.Nodes[0]
@@ -32,7 +32,7 @@ func (f *Finding) Heading() string {
 	return f.Resource + " on " + f.Nodes[0]
 }
 
-// ofNodes returns the findings of the nodes that are silent, or have problems of their own.
+// ofNodes returns the findings for nodes that did not answer, or have problems that concern no resource.
 func ofNodes(answers map[string]answer) []Finding {
 	all := []Finding{}
 	for _, node := range slices.Sorted(maps.Keys(answers)) {
@@ -53,7 +53,8 @@ func ofNodes(answers map[string]answer) []Finding {
 	return all
 }
 
-// firstHand lists, for what a node says of a peer, the peer's own findings that say it better.
+// firstHand maps the kind of a finding about a peer to the kinds of the peer's own findings that describe the same
+// problem better.
 var firstHand = map[health.Kind][]health.Kind{
 	health.NotConnected:    {health.NotUp, health.ReplacedPrimary, health.IOWaits, health.NoBitmapSlot, health.SplitBrain, health.Unresponsive},
 	health.ReplacedPrimary: {health.ReplacedPrimary},
@@ -101,7 +102,7 @@ func ofResource(resource string, nodes []string, answers map[string]answer) (mer
 	return merged
 }
 
-// isSettled reports whether the comparison of the settings has answered what a node could not know.
+// isSettled reports whether the comparison of all nodes' settings makes a node's finding redundant.
 func isSettled(f *Finding, answers map[string]answer, settingsDiffer bool) bool {
 	if f.Kind == health.SecretUntried {
 		return len(valuesOf(f.Resource, ofConnection(secretName, f.Nodes[0], f.Peer), answers)) == 2
@@ -109,8 +110,8 @@ func isSettled(f *Finding, answers map[string]answer, settingsDiffer bool) bool 
 	return settingsDiffer && f.Kind == health.NoPromise
 }
 
-// dropSecondHand drops what nodes say of peers that have all told the cause themselves. A cause becomes as bad as what
-// it does to the other nodes.
+// dropSecondHand drops a finding about peers if each of those peers reports the cause itself. The peer's finding
+// inherits the level of the dropped one if that is worse.
 func dropSecondHand(all []Finding, answers map[string]answer) (kept []Finding) {
 	isSecondHand := make([]bool, len(all))
 	for i, f := range all {
@@ -171,7 +172,8 @@ func overlap(some, others []string) bool {
 	return slices.ContainsFunc(some, func(name string) bool { return slices.Contains(others, name) })
 }
 
-// saysMore reports whether a finding is worse than another one of its cause, or is as bad and has a step that mends something.
+// saysMore reports whether f is more useful than another finding with the same cause: it is worse, or is equally bad
+// and has a command that fixes something.
 func saysMore(f, other *Finding) bool {
 	acts := func(f *Finding) bool {
 		return slices.ContainsFunc(f.Commands, func(c health.Command) bool { return !c.IsReferral() && !slices.Contains(c.Args, "doctor") })

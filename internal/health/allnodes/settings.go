@@ -83,7 +83,7 @@ func quorumText(value int32) string {
 	return fmt.Sprint(value)
 }
 
-// valuesOf returns the value of a setting on each node that has told it.
+// valuesOf returns the value of a setting on each node that has reported it.
 func valuesOf(resource, name string, answers map[string]answer) map[string]string {
 	values := map[string]string{}
 	for node, a := range answers {

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
-// nodeTimeout is how long a node may take. Its own health waits 9 seconds for a daemon that is frozen.
+// nodeTimeout is how long a node may take to answer. Its own health command waits 9 seconds for a frozen daemon.
 const nodeTimeout = 25 * time.Second
 
 // AskThroughSSH is an Asker. The node digests its secrets with salt, so they can be compared and are not sent. All

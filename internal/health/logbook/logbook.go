@@ -1,5 +1,5 @@
-// Package logbook keeps the warnings and errors that the daemon logs, so that "urbdadm health" can tell of them. A
-// Book is a second writer of the log. Every new warning or error therefore reaches health without further code.
+// Package logbook keeps the warnings and errors that the daemon logs, so that "urbdadm health" can report them. A Book
+// is a second writer of the log. Every new warning or error therefore reaches health without further code.
 //
 //	zerolog --JSON lines, each with its Mark--> Book.Write --> entries --Encode, netlink, Decode--> health
 package logbook
@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
-// ErrorWindow is for how long an error counts against the health of a resource. Afterwards it is a note.
+// ErrorWindow is how long an error counts against the health of a resource. Afterwards it is only listed.
 const ErrorWindow = 15 * time.Minute
 
 const (
@@ -27,7 +27,7 @@ const (
 	MaxEncoding = 4095
 )
 
-// An Entry stands for all lines of the log that have one message.
+// An Entry aggregates all log lines that have the same message.
 type Entry struct {
 	Topic Topic  `json:"topic,omitempty"`
 	Text  string `json:"text"`           // The message, and what its last line has said of the cause.
@@ -35,7 +35,7 @@ type Entry struct {
 	Next  string `json:"next,omitempty"` // What an administrator should do, if more is known than "read the log".
 	Count int    `json:"count"`
 	Last  int64  `json:"last"` // In seconds since 1970.
-	// Counts says that this is an error, and that it has happened lately.
+	// Counts is true for an error within the last ErrorWindow.
 	Counts bool `json:"counts,omitempty"`
 
 	message string
@@ -112,7 +112,7 @@ func (l *line) text() string {
 	return strings.ToValidUTF8(text[:min(len(text), maxText)], "")
 }
 
-// Forget drops the entries of a resource that have a topic, because their cause has been mended.
+// Forget drops the entries of a resource that have a topic, because their cause has been fixed.
 func (b *Book) Forget(resource string, topic Topic) {
 	b.forget(resource, func(e Entry) bool { return e.Topic == topic })
 }
@@ -133,8 +133,8 @@ func (b *Book) forget(resource string, goes func(Entry) bool) {
 	}
 }
 
-// Entries returns the entries of a resource and the errors of the node that count, with the gravest first. withNode
-// adds the node's other entries.
+// Entries returns the entries of a resource and the node's recent errors, the most serious first. withNode adds the
+// node's other entries.
 func (b *Book) Entries(resource string, withNode bool, now time.Time) []Entry {
 	if b == nil {
 		return nil

@@ -2,7 +2,7 @@ package logbook
 
 import "github.com/rs/zerolog"
 
-// A Topic marks the entries that health relates to a state, or that end when their cause is mended.
+// A Topic marks entries that health relates to a particular finding, or that are dropped when their cause is fixed.
 type Topic string
 
 // The topics.
@@ -27,11 +27,12 @@ type Mark struct {
 
 // The three weights.
 var (
-	// Shown makes no entry, because health sees the trouble itself for as long as it lasts.
+	// Shown makes no entry, because health detects the problem from the daemon's state for as long as it lasts.
 	Shown = Mark{weight: "shown"}
-	// Note is listed, and does not count: no copy and no service is at risk, or health sees what is left of the trouble.
+	// Note is listed, but does not affect the level: no copy and no service is at risk, or health detects the remaining
+	// problem itself.
 	Note = Mark{weight: "note"}
-	// Finding counts against the health of the resource, for as long as Lately says.
+	// Finding counts against the health of the resource for ErrorWindow.
 	Finding = Mark{weight: "finding"}
 )
 

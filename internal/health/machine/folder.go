@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file judges a folder for files that must be kept: the votes, and the blocks that a repair saves. The answers
-// hold for the mount namespace of the calling process. Each call may hang together with the folder's file system.
+// This file checks a folder for files that must be durable: the votes, and the blocks that a repair saves. The results
+// hold for the mount namespace of the calling process. Each call may hang if the folder's file system does.
 
-// WhyUnwritable says why no new file can be stored in a folder, or returns "". A folder that is missing is judged by the
-// place where it would be made.
+// WhyUnwritable says why no new file can be stored in a folder, or returns "". For a missing folder it checks the
+// nearest existing ancestor.
 func WhyUnwritable(folder string) string {
 	dir := nearestExisting(folder)
 	var stat unix.Statfs_t
@@ -37,7 +37,7 @@ func WhyUnwritable(folder string) string {
 	case err != nil:
 		return fmt.Sprintf("%s cannot be written to: %v", dir, err)
 	}
-	// Root may use blocks that the counts call taken, so a file system that looks tight is tried.
+	// Root may use reserved blocks, so a file system that seems nearly full is tested with a write.
 	const tight = 1 << 20
 	looksTight := stat.Bavail*uint64(stat.Bsize) < tight || stat.Files != 0 && stat.Ffree == 0
 	if looksTight && !hasRoom(dir) {
@@ -46,7 +46,7 @@ func WhyUnwritable(folder string) string {
 	return ""
 }
 
-// hasRoom reports whether one more small file fits into a folder. The file that it tries never has a name.
+// hasRoom reports whether one more small file fits into a folder. The test file is anonymous.
 func hasRoom(dir string) bool {
 	f, err := os.OpenFile(dir, unix.O_TMPFILE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -79,7 +79,7 @@ func WhyVolatile(folder string) string {
 	return "it lies on " + place
 }
 
-// layerWalker follows a file down through the layers that hold it.
+// A layerWalker follows a file down through the storage layers that hold it.
 type layerWalker struct {
 	Machine
 	mountID func(file string) (id uint64, found bool)

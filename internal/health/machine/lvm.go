@@ -18,7 +18,7 @@ import (
 // A LowerDisk is a disk below a volume.
 type LowerDisk struct {
 	Names          []string `json:"Names"`          // The path that the configuration gives, and what it links to.
-	Aliases        []string `json:"Aliases"`        // The other names that a physical volume has below /dev. LVM goes by them too.
+	Aliases        []string `json:"Aliases"`        // The other names that a physical volume has below /dev. LVM's filters match them too.
 	PhysicalVolume bool     `json:"PhysicalVolume"` // Its data begin with the label of LVM.
 }
 
@@ -125,7 +125,7 @@ var (
 
 const lvmDevicesFile = "etc/lvm/devices/system.devices"
 
-// usesDevicesFile reports whether LVM goes by its list of devices. It then ignores the filters.
+// usesDevicesFile reports whether LVM uses its devices file. It then ignores the filters.
 func (m Machine) usesDevicesFile(conf string) bool {
 	return m.has(lvmDevicesFile) && !regexp.MustCompile(`\buse_devicesfile\s*=\s*0`).MatchString(conf)
 }

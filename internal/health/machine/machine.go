@@ -28,7 +28,7 @@ func Fine(check, format string, args ...any) Finding {
 	return Finding{Check: check, Fine: fmt.Sprintf(format, args...)}
 }
 
-// Machine is what the checks look at. Tests make their own.
+// Machine is the system that the checks examine. Tests construct their own.
 type Machine struct {
 	Root    fs.FS  // The root of the file system.
 	Release string // The kernel's, as "uname -r" prints it.
@@ -62,7 +62,7 @@ func Vital() (failed []Finding) {
 	return failed
 }
 
-// VitalChecks tries io_uring and locked memory with the rights of this process, and judges the kernel.
+// VitalChecks tries io_uring and locked memory with the rights of this process, and checks the kernel's version.
 func (m Machine) VitalChecks() []Finding {
 	return []Finding{m.ioUring(tryRing()), lockedMemory(tryLock()), m.kernel()}
 }

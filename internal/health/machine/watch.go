@@ -7,9 +7,9 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// WatchFolder calls look once a second until ctx ends. look says why a folder cannot be written to, or returns "". changed is
-// called with each answer that differs from the one before. A look that takes longer than patience counts as a failure, and
-// no further one begins meanwhile. WatchFolder does not wait for such a look when it returns.
+// WatchFolder calls probe once a second until ctx ends. probe returns why a folder cannot be written to, or "". changed
+// is called with each result that differs from the previous one. A probe that takes longer than timeout counts as a
+// failure, and no further probe begins until it returns. WatchFolder does not wait for such a probe when ctx ends.
 func WatchFolder(ctx context.Context, timeout time.Duration, probe func() string, changed func(why string)) {
 	last := ""
 	take := func(why string) {

@@ -19,7 +19,7 @@ import (
 
 // This file is "health --all-nodes".
 
-// watchPeriod is the pause between two looks of --watch.
+// watchPeriod is the interval between two polls of --watch.
 const watchPeriod = 2 * time.Second
 
 func (c command) healthOfAllNodes(names []string) int {

@@ -241,7 +241,8 @@ func certificateFindings(targets []verb.Local, running []control.Resource) (find
 	return append(findings, machine.Fine("certificates", "This node's certificates are valid until %s.", end.At.Format(time.DateOnly)))
 }
 
-// voteFindings is doctor's check of the folder of the votes. It goes by what the daemon has seen, if one has answered.
+// voteFindings is doctor's check of the folder of the votes. It uses the daemon's view of the folder if a daemon has
+// answered.
 func voteFindings(ofNode genl.ResourceFacts, running []control.Resource) (findings []machine.Finding) {
 	seenBy := "the daemon"
 	if ofNode.VoteFolder == "" {

@@ -26,16 +26,16 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-// This file gathers what package health needs to judge the resources of this node, and judges what concerns the node as a whole.
+// This file gathers the input for package health, and checks what concerns the node as a whole.
 
-// evaluation is one look at this node.
+// An evaluation is one run of the health checks on this node.
 type evaluation struct {
 	*verb.Call
 	conf     verb.Config
 	starting map[string]bool // The units that systemd has not finished starting.
 }
 
-// evaluate makes the report of this node on some resources, or on all. With a salt it adds their settings.
+// evaluate returns this node's report on the named resources, or on all. With a salt it adds their settings.
 func (c command) evaluate(names []string, salt string) health.NodeReport {
 	answer := c.evaluateResources(names, salt)
 	problems := notifyfile.Problems()
@@ -91,7 +91,7 @@ func (c command) evaluateResources(names []string, salt string) health.NodeRepor
 			in.Service.IsStarting = j.starting["urbd-promoter@"+r.Name+".service"]
 		}
 		report := health.Evaluate(r, in)
-		if j.isBooting(r.Name) && r.Info.Role != genl.RolePrimary { // What a Primary's applications suffer has to be told.
+		if j.isBooting(r.Name) && r.Info.Role != genl.RolePrimary { // A Primary's problems affect applications, so they are reported even during a boot.
 			report = health.Booting(j.conf.Node, r.Name)
 		}
 		if len(names) > 0 || j.IsVerbose {
@@ -133,7 +133,7 @@ func (j evaluation) checkConfiguration(answer *health.NodeReport, err error, up 
 	}
 }
 
-// comparer returns a function that holds a running resource against the configuration. The function returns nil on a
+// comparer returns a function that compares a running resource with the configuration. The function returns nil on a
 // node that has none, or one that is wrong as a whole.
 func (j evaluation) comparer(resources []control.Resource, confErr error) func(name string) *health.Comparison {
 	unknown := func(err error) func(string) *health.Comparison {
@@ -186,7 +186,8 @@ func daemonProblem(err error) string {
 		"Start it with 'systemctl start urbd'. If that fails, see 'journalctl -u urbd' and 'urbdadm doctor'.", err)
 }
 
-// notUp returns the reports of the named resources that are not up. Without names it goes by the configuration.
+// notUp returns the reports of the named resources that are not up. Without names it checks all resources of the
+// configuration.
 func (j evaluation) notUp(names []string, resources []control.Resource) (reports []health.Report) {
 	isUp, isPrimary := map[string]bool{}, map[string]bool{}
 	for i := range resources {
@@ -277,7 +278,7 @@ func (j evaluation) configNotes(t verb.Local) (notes []string) {
 
 // serviceText is the service of a resource as "health --all-nodes" compares it.
 func serviceText(resource string) string {
-	s, _ := servicefile.Read(resource) // The node's own health tells of a file that cannot be read.
+	s, _ := servicefile.Read(resource) // The node's own health reports a file that cannot be read.
 	if s == nil {
 		return "none"
 	}

@@ -27,18 +27,19 @@ import (
 
 // This file reads the stored files of the resources, so that damage shows before a restart needs them.
 
-// fileTimeout is how long that may take, because a file system may hang. The files that are not read by then are not judged.
+// fileTimeout limits the reading, because a file system may hang. Files that have not been read by then are not
+// checked.
 const fileTimeout = 2 * time.Second
 
-// The daemon alone knows the keys of these two, so only their checksums are looked at.
+// Only the daemon knows the keys of these two files, so only their checksums are verified.
 var (
 	journalFile = stored.Kind{Limit: stored.LargeLimit, Next: "After a crash the daemon would have only the second copy to go by. Run 'urbd upgrade', which has the file written anew"}
 	scrubFile   = stored.Kind{Next: "Run 'urbdadm scrub' for the resource, which has the file written anew"}
 )
 
-// filesOfResource is what the stored files of a resource add to its judgement.
+// filesOfResource is what the stored files of a resource add to its report.
 type filesOfResource struct {
-	damaged []error // The refusals.
+	damaged []error // The errors for the files that cannot be used.
 	rescued []rescued.Summary
 
 	snapshots    []string // Those that were seen damaged.
@@ -46,8 +47,8 @@ type filesOfResource struct {
 	pendingSetup health.PendingSetup
 }
 
-// checks reads the file of each row that the daemon or a unit would read later. Votes are read with their sightings. The
-// files of a service and of a schedule have findings of their own.
+// checks has a function for each kind of file that the daemon or a unit would read later. Votes are checked against
+// their high-water marks. The files of a service and of a schedule have findings of their own.
 var checks = map[*statefile.Row]func(statefile.File) []error{
 	statefile.Vote:         func(f statefile.File) []error { return votes.Check(f.Path) },
 	statefile.Copies:       func(f statefile.File) []error { return statefile.CheckCopies(f.Path) },
@@ -124,7 +125,7 @@ func pendingSetupOf(resource string) health.PendingSetup {
 	return health.PendingSetup{LacksBackup: isDue(statefile.BackupDue) && farcopy.Read(resource) == nil, LacksMessages: isDue(statefile.MessagesDue) && !notifyfile.Exists()}
 }
 
-// refusals reads those of the files that a running resource would use.
+// refusals reads those of the files that a running resource would use, and returns the errors for the damaged ones.
 func refusals(r *control.Resource, files []statefile.File) (errs []error) {
 	for _, f := range files {
 		isUsed := f.Resource == r.Name && f.Volume < 0

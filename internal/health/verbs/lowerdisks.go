@@ -23,7 +23,7 @@ var inspectDiskVerb = verb.Verb{Name: "look-at-disk", IsExpert: true, Run: run(c
 // diskTimeout is how long a lower disk may take for one read.
 const diskTimeout = 5 * time.Second
 
-// diskReport is what the child prints.
+// diskReport is what the child process prints.
 type diskReport struct {
 	Disk  machine.LowerDisk `json:"Disk"`
 	Error string            `json:"Error"`

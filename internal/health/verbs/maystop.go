@@ -30,7 +30,7 @@ const (
 	mayStopRemind = time.Minute // How often --wait says again what it waits for.
 )
 
-// stopAnswer is all that "may-stop" says. It is also its JSON.
+// stopAnswer is the result of "may-stop", and its JSON output.
 type stopAnswer struct {
 	MayStop bool          `json:"may-stop"`
 	Harms   []health.Harm `json:"harms"`

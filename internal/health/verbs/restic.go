@@ -17,7 +17,7 @@ func resticFinding(targets []verb.Local) machine.Finding {
 		return machine.Fine("restic", "restic %s and FUSE work, so backups can be encrypted and can go to a cloud.", version)
 	}
 	isUsed := slices.ContainsFunc(targets, func(t verb.Local) bool {
-		h, _, _ := farcopy.DestinationOf(t.Res.Name) // health tells of a damaged file.
+		h, _, _ := farcopy.DestinationOf(t.Res.Name) // health reports a damaged file.
 		return h != nil && strings.HasPrefix(h.Location, farcopy.ResticPrefix)
 	})
 	if !isUsed {

@@ -23,7 +23,7 @@ import (
 const holderTimeout = 3 * time.Second
 
 func holderNotes(r *control.Resource) (notes []string) {
-	service, status, _ := servicefile.Load(r.Name) // The findings tell of a file that cannot be read.
+	service, status, _ := servicefile.Load(r.Name) // The findings report a file that cannot be read.
 	if status == nil || status.Phase != servicefile.Running || r.Info.Role != genl.RolePrimary {
 		service = nil // Whoever holds up a start or a stop is worth a search.
 	}

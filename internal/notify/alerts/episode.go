@@ -1,26 +1,27 @@
 package alerts
 
-// Time is a date in milliseconds since 1970, by the clock of the node that keeps the ledger, or a span. No date is zero.
+// Time is a date in milliseconds since 1970, by the clock of the node that keeps the ledger, or a duration. A zero date
+// means "not set".
 type Time int64
 
 // Day is the time between two reminders.
 const Day Time = 24 * 3600 * 1000
 
-// These spans count periods, which are the time between two looks.
+// These durations are in periods. A period is the interval between two polls.
 const (
-	firstClearDelay = 4    // Each relapse multiplies the calm by four.
-	maxRelapses     = 3    // The calm grows no further.
-	flapResetPolls  = 1440 // A finding that has been away for so long begins with the first calm again.
-	turnPolls       = 4    // A node waits so long for the nodes before it that have the same news.
-	recheckPolls    = 40   // While a finding lasts, the other nodes are asked so often whether they have told its end.
+	firstClearDelay = 4    // How long a finding must be absent to end. Each relapse multiplies that by four.
+	maxRelapses     = 3    // The clear delay grows no further.
+	flapResetPolls  = 1440 // After so long an absence, the clear delay returns to firstClearDelay.
+	turnPolls       = 4    // How long a node waits for an earlier node that has the same alert pending.
+	recheckPolls    = 40   // While a finding lasts, the peers are asked at this interval whether they have reported its end.
 	maxRetryPolls   = 20
-	maxEndWaitPolls = 240 // The longest pause between two questions about an end that other nodes hold up.
+	maxEndWaitPolls = 240 // The longest interval between two queries about an end that waits for the peers.
 )
 
-// A episode is a time in which a finding is there, with the gaps that are shorter than the calm.
+// An episode is a period in which a finding is present, including gaps that are shorter than the clear delay.
 type episode struct {
-	Since       Time `json:"since,omitzero"` // It is zero if there has been no spell.
-	Gone        Time `json:"gone,omitzero"`  // The first look of the present gap. It is zero while the finding is seen.
+	Since       Time `json:"since,omitzero"` // Zero if there has been no episode.
+	Gone        Time `json:"gone,omitzero"`  // The first poll of the current gap. Zero while the finding is present.
 	IsConfirmed bool `json:"settled,omitzero"`
 	Relapses    int  `json:"relapses,omitzero"`
 }
@@ -31,7 +32,8 @@ func (s *episode) isOver(now, period Time) bool {
 	return s.Since == 0 || s.Gone != 0 && now-s.Gone >= s.clearDelay(period)
 }
 
-// begin starts the next spell. The last one has ended at a date, and counts as a relapse if it was worth a message.
+// begin starts the next episode. The previous one ended at the date ended. If it had been confirmed, the new one is a
+// relapse.
 func (s *episode) begin(now, ended, period Time) {
 	next := episode{Since: now, Relapses: s.Relapses}
 	if now-ended >= flapResetPolls*period {
@@ -42,7 +44,7 @@ func (s *episode) begin(now, ended, period Time) {
 	*s = next
 }
 
-// observe takes one look, and reports whether the spell has become news by it.
+// observe records one poll, and reports whether that poll has confirmed the episode.
 func (s *episode) observe(isSeen bool, now, period Time) (isConfirmed bool) {
 	switch {
 	case !isSeen:

@@ -18,7 +18,7 @@ const (
 
 func (l Level) String() string { return [...]string{"ok", "warning", "critical"}[l] }
 
-// A Details is what a message says of a finding.
+// Details is what a message says about a finding.
 type Details struct {
 	Resource string `json:"resource,omitempty"`
 	Kind     string `json:"kind"`
@@ -28,7 +28,8 @@ type Details struct {
 	Next     string `json:"next,omitempty"`
 }
 
-// A Observation is a finding, or the last of a row of events such as the moves of a service. An event has no end and no reminder.
+// An Observation is a finding, or the latest in a series of events such as the moves of a service. An event has no end
+// and no reminder.
 type Observation struct {
 	Topic   string // It is the same on all nodes that see the same cause.
 	Level   Level
@@ -38,17 +39,18 @@ type Observation struct {
 	At    Time // When the event has happened.
 }
 
-// A Poll is all that a node sees at one time.
+// A Poll is everything that a node observes at one time.
 type Poll struct {
 	Observations []Observation
-	// Hides reports whether a finding could be there although the look lacks it, as when the daemon does not answer. It may be nil.
+	// Hides reports whether a finding could be present although the poll lacks it, as when the daemon does not answer.
+	// It may be nil.
 	Hides func(Details) bool
 }
 
-// A Ledger has what is wrong, and what the administrator has been told of it by one way.
+// A Ledger records what is wrong, and what the administrator has been told about it on one channel.
 type Ledger struct {
 	Period       Time              `json:"period"`
-	Began        Time              `json:"began"`          // Earlier events are no news.
+	Began        Time              `json:"began"`          // Earlier events are not reported.
 	PeersAskedAt Time              `json:"heard,omitzero"` // When the other nodes were last asked.
 	Entries      map[string]*entry `json:"entries"`
 
@@ -57,29 +59,29 @@ type Ledger struct {
 	FailedAt Time   `json:"failed,omitzero"`
 }
 
-// An entry is one topic.
+// An entry is the state of one topic.
 type entry struct {
 	Details  Details `json:"story"`
-	Level    Level   `json:"level"`           // That of the last sight.
-	Count    int     `json:"count,omitzero"`  // That of the last event.
-	IsHidden bool    `json:"hidden,omitzero"` // The last look could not tell.
+	Level    Level   `json:"level"`           // Of the last observation.
+	Count    int     `json:"count,omitzero"`  // Of the last event.
+	IsHidden bool    `json:"hidden,omitzero"` // The last poll could not tell whether the finding is present.
 
 	Any      episode `json:"any"`
 	Critical episode `json:"critical,omitzero"`
 
-	Pending   Level      `json:"owed,omitzero"` // The worst level that has become news and is not delivered.
+	Pending   Level      `json:"owed,omitzero"` // The worst confirmed level that has not been delivered yet.
 	Delivered sentRecord `json:"told,omitzero"`
 	Wait      wait       `json:"wait,omitzero"`
 }
 
-// A wait is for the other nodes, which may send the news.
+// A wait defers a message because another node may send it.
 type wait struct {
-	Since Time `json:"since,omitzero"` // When their turns have begun.
+	Since Time `json:"since,omitzero"` // When the wait for the earlier nodes began.
 	Asked Time `json:"asked"`
-	Pause Time `json:"pause"` // So long after Asked they are asked again.
+	Pause Time `json:"pause"` // The peers are asked again this long after Asked.
 }
 
-// A sentRecord is the last message about a topic that is known to be delivered, from any node.
+// A sentRecord describes the last message about a topic that is known to be delivered, by any node.
 type sentRecord struct {
 	At    Time  `json:"at"`
 	Level Level `json:"level"`
@@ -117,14 +119,14 @@ func (l *Ledger) dates() []*Time {
 	return slices.DeleteFunc(dates, func(date *Time) bool { return *date == 0 })
 }
 
-// Shift turns the ledger into that of a clock which is ahead by some time.
+// Shift adds an offset to all dates, to convert the ledger to another clock.
 func (l *Ledger) Shift(by Time) {
 	for _, date := range l.dates() {
 		*date += by
 	}
 }
 
-// Observe takes a look. Of several sights with one topic, the worst counts.
+// Observe records a poll. Of several observations with one topic, the worst counts.
 func (l *Ledger) Observe(now Time, poll Poll) {
 	latest := now
 	for _, date := range l.dates() {
@@ -136,7 +138,7 @@ func (l *Ledger) Observe(now Time, poll Poll) {
 		if s.Level > seen[s.Topic].Level {
 			seen[s.Topic] = s
 		}
-		if l.Entries[s.Topic] == nil || s.Count < l.Entries[s.Topic].Count { // The events may be counted anew.
+		if l.Entries[s.Topic] == nil || s.Count < l.Entries[s.Topic].Count { // The count of events may have been reset.
 			l.Entries[s.Topic] = &entry{}
 		}
 	}
@@ -163,7 +165,8 @@ func (l *Ledger) Observe(now Time, poll Poll) {
 }
 
 func (l *Ledger) observeFinding(now Time, e *entry, level Level) {
-	// An open telling does not spare a new spell its message, because another node may have told the end meanwhile.
+	// A new episode is reported even if the last known message left the finding open, because another node may have
+	// reported the end meanwhile.
 	isConfirmed := e.Any.observe(level > OK, now, l.Period)
 	if isConfirmed || level > OK && e.Any.IsConfirmed && !e.Delivered.isOpen() {
 		e.markPending(Warning)
@@ -174,7 +177,8 @@ func (l *Ledger) observeFinding(now Time, e *entry, level Level) {
 	}
 }
 
-// observeEvent lets an event wait for the next look too. A node that sends at once could not be seen by the others in time.
+// observeEvent records an event. Like a finding, it is sent only after the next poll, which gives the other nodes time
+// to see that it is pending here.
 func (l *Ledger) observeEvent(now Time, e *entry, s Observation) {
 	if s.Count > e.Count {
 		e.Count = s.Count
@@ -198,7 +202,7 @@ func (e *entry) markPending(level Level) {
 	}
 }
 
-// HasOpenFindings reports whether a finding that is news, or has been, still lasts.
+// HasOpenFindings reports whether a finding that is pending or has been reported still lasts.
 func (l *Ledger) HasOpenFindings(now Time) bool {
 	for _, e := range l.Entries {
 		if e.Count == 0 && (e.Pending > OK || e.Delivered.isOpen()) && !e.Any.isOver(now, l.Period) {
@@ -224,13 +228,13 @@ const (
 // IsEnd reports whether the finding is over.
 func (c Change) IsEnd() bool { return c == Ended || c == Passed }
 
-// An Item is one piece of news.
+// An Item is one alert in a message.
 type Item struct {
-	Observation // Its At is when the finding began. The level of a finding that is over is the last one that was news.
+	Observation // At is when the finding began. For a finding that is over, Level is the last confirmed one.
 	Change      Change
 }
 
-// change returns "" if the entry has no news.
+// change returns why the entry needs a message, or "" if it needs none.
 func (l *Ledger) change(now Time, e *entry) Change {
 	isOver, isOpen := e.Any.isOver(now, l.Period), e.Delivered.isOpen()
 	switch {
@@ -252,8 +256,8 @@ func (l *Ledger) change(now Time, e *entry) Change {
 	return ""
 }
 
-// Due returns the news to send now, the worst first and the ends last. After a failure a message is due even without news,
-// because only a delivery shows that the way works again.
+// Due returns the alerts to send now, the worst first and the ends last. After a failure a message is due even without
+// alerts, because only a delivery shows that the channel works again.
 func (l *Ledger) Due(now Time) (items []Item, isDue bool) {
 	if l.Failures > 0 && now-l.FailedAt < min(Time(1)<<min(l.Failures-1, 10), maxRetryPolls)*l.Period {
 		return nil, false
@@ -271,7 +275,7 @@ func (l *Ledger) Due(now Time) (items []Item, isDue bool) {
 		case Lasts:
 			level = e.Level
 		case Appeared:
-			level = max(level, e.Level) // The text is that of the last sight.
+			level = max(level, e.Level) // The text is that of the last observation.
 		}
 		items = append(items, Item{Observation{Topic: topic, Level: level, Details: e.Details, Count: e.Count, At: e.Any.Since}, change})
 	}
@@ -287,7 +291,7 @@ func (i Item) Urgency() Level {
 	return i.Level
 }
 
-// Sent notes that a message with the items of the last Due was delivered.
+// Sent records that a message with the items of the last Due was delivered.
 func (l *Ledger) Sent(now Time, items []Item) {
 	l.Failure, l.Failures, l.FailedAt = "", 0, 0
 	for _, i := range items {
@@ -297,7 +301,7 @@ func (l *Ledger) Sent(now Time, items []Item) {
 	}
 }
 
-// Failed notes that a message was not delivered. Its news stay due.
+// Failed records that a message was not delivered. Its alerts stay due.
 func (l *Ledger) Failed(now Time, why string) {
 	l.Failure, l.FailedAt = why, now
 	l.Failures++

@@ -6,24 +6,24 @@ import (
 	"slices"
 )
 
-// This file has rules 4 to 6, by which several nodes send one message.
+// This file implements rules 4 to 6 of the package comment, by which several nodes send only one message.
 
-// A Peer is another node that has answered, and that is at work.
+// A Peer is another node whose unit is running and has answered.
 type Peer struct {
-	Ledger   *Ledger // It is for the same way, and is shifted to this node's clock.
+	Ledger   *Ledger // For the same channel, and shifted to this node's clock.
 	IsBefore bool    // Its name comes before that of this node.
 }
 
-// isActive reports whether this node sees a finding of which the administrator is believed to know.
+// isActive reports whether this node still observes a finding that has been reported.
 func (e *entry) isActive() bool { return e.Delivered.isOpen() && e.Any.Gone == 0 && !e.IsHidden }
 
-// NeedsPeers reports whether it is time to ask the other nodes, and to call Hear.
+// NeedsPeers reports whether it is time to fetch the other nodes' ledgers, and to call MergePeers.
 func (l *Ledger) NeedsPeers(now Time) bool {
 	items, _ := l.Due(now)
 	return len(items) > 0 || now-l.PeersAskedAt >= recheckPolls*l.Period && slices.ContainsFunc(slices.Collect(maps.Values(l.Entries)), (*entry).isActive)
 }
 
-// MergePeers drops the due news that other nodes have delivered, and puts off those that are another node's to send.
+// MergePeers drops the due alerts that other nodes have delivered, and postpones those that another node is to send.
 func (l *Ledger) MergePeers(now Time, peers []Peer) {
 	l.PeersAskedAt = now
 	for topic, e := range l.Entries {
@@ -59,10 +59,11 @@ func (v peerEntry) has(now Time, level Level) bool {
 	return !v.IsHidden && !v.episodeOf(level).isOver(now, v.Ledger.Period)
 }
 
-// adopt takes over the newest telling, and owes nothing more if that has told what this node would tell.
+// adopt takes over the newest sentRecord of any node. It clears Pending if that message has covered what this node
+// would report.
 func (e *entry) adopt(now Time, views []peerEntry) {
 	owed := e.episodeOf(e.Pending)
-	began := owed.Since // The trouble began when the first of the nodes that still have it saw it.
+	began := owed.Since // The episode began when the first of the nodes that still have the finding saw it.
 	for _, v := range views {
 		if v.Delivered.Count > e.Delivered.Count || v.Delivered.Count == e.Delivered.Count && v.Delivered.At > e.Delivered.At {
 			e.Delivered = v.Delivered
@@ -103,7 +104,7 @@ func (l *Ledger) postpone(now Time, e *entry, views []peerEntry) {
 		}
 	}
 	switch since := cmp.Or(e.Wait.Since, now); {
-	case isHeld: // That may last for days, so the questions become rare. The turns begin when the hold has ended.
+	case isHeld: // That may last for days, so the queries become rarer. The wait for earlier nodes begins only afterwards.
 		e.Wait = wait{Asked: now, Pause: min(max((now-e.Any.Gone)/8, 1), maxEndWaitPolls*l.Period)}
 	case isNextWaiting, isAnothersTurn && now-since < turnPolls*l.Period:
 		e.Wait = wait{Since: since, Asked: now, Pause: 1}

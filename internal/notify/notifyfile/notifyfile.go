@@ -40,10 +40,10 @@ var (
 	statusFile   = stored.Kind{IsVolatile: true, Next: "Remove it. The unit writes it again"}
 )
 
-// Settings say where messages go. Each message takes all ways that are set.
+// Settings say where messages go. Each message is sent on all channels that are set.
 type Settings struct {
 	Mail    []string `json:"mail,omitempty"`
-	URL     string   `json:"url,omitempty"`    // It may have a token, so no text for people may have any part of it.
+	URL     string   `json:"url,omitempty"`    // It may contain a token, so no part of it may appear in any output.
 	Format  Format   `json:"format,omitempty"` // It is empty if the URL decides. Release 0.6 refuses this key and the next.
 	Proxy   string   `json:"proxy,omitempty"`  // It is as secret as the URL.
 	Program string   `json:"program,omitempty"`
@@ -141,13 +141,13 @@ func Write(path string, s *Settings) error {
 	return settingsFile.Write(path, s)
 }
 
-// Exists reports whether messages are set up on this node. Every user can tell.
+// Exists reports whether messages are set up on this node. Every user can check that.
 func Exists() bool {
 	_, err := os.Lstat(Path())
 	return err == nil
 }
 
-// status is what the unit says of itself.
+// status is the state that the unit publishes for health.
 type status struct {
 	Until    time.Duration `json:"until"` // From then on the unit counts as dead. It is the time since the boot.
 	Failures []string      `json:"failures,omitempty"`
@@ -161,12 +161,12 @@ func sinceBoot() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// WriteStatus says that the unit is at work for some time more. Each failure is a sentence about one way.
+// WriteStatus records that the unit counts as running for lifetime. Each failure is a sentence about one channel.
 func WriteStatus(lifetime time.Duration, failures []string) error {
 	return statusFile.Write(statusPath(), status{sinceBoot() + lifetime, failures})
 }
 
-// RemoveStatus says that the unit has ended.
+// RemoveStatus records that the unit has stopped.
 func RemoveStatus() error { return atomicfile.RemoveVolatile(statusPath()) }
 
 func readStatus() (s status, isRunning bool) {
@@ -180,7 +180,8 @@ func IsRunning() bool {
 	return is
 }
 
-// Problems returns why this node could not tell of a trouble, as texts for health. It has none if messages are not set up.
+// Problems returns why this node could not send an alert, as texts for health. It returns none if messages are not set
+// up.
 func Problems() (problems []string) {
 	if !Exists() {
 		return nil

@@ -23,17 +23,17 @@ import (
 // SendTimeout is how long one message may take.
 const SendTimeout = 30 * time.Second
 
-// A Channel is one of the ways of some settings.
+// A Channel is one way to deliver messages: mail, a URL or a program.
 type Channel struct {
 	Name string // It follows the word "messages", and has no secret.
 
-	key         string // It is the same on nodes that send to the same place.
+	key         string // The same on all nodes that send to the same destination.
 	showsStatus bool   // The receiver shows whether all is well, and needs heartbeats.
 	check       func() error
 	send        func(context.Context, Message) error
 }
 
-// Channels returns the ways that are set. s may be nil.
+// Channels returns the channels that the settings define. s may be nil.
 func Channels(s *notifyfile.Settings) (channels []Channel) {
 	if s == nil {
 		return nil
@@ -81,7 +81,7 @@ func DescribeURL(s *notifyfile.Settings) string {
 	return ""
 }
 
-// Check returns what is known to be wrong with the way. It sends nothing.
+// Check returns what is known to be wrong with the channel. It sends nothing.
 func (w Channel) Check() error { return w.check() }
 
 // Send delivers one message.
@@ -162,7 +162,7 @@ func Explain(err error) string {
 	return err.Error()
 }
 
-// limitedOutput keeps the beginning of an output of any length.
+// limitedOutput keeps only the beginning of a program's output.
 type limitedOutput []byte
 
 func (w *limitedOutput) Write(p []byte) (int, error) {

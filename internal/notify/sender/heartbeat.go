@@ -6,10 +6,10 @@ import (
 	"github.com/urbd/urbd/internal/notify/alerts"
 )
 
-// This file is for a receiver that shows a status, and that raises an alarm when it hears nothing, as Healthchecks does.
-// Without heartbeats its check would go down on a quiet day, and a real failure would then tell nobody.
+// This file serves a receiver that shows a status and raises an alarm when it hears nothing, as Healthchecks does.
+// Without heartbeats its check would go down on a quiet day, and a real failure would then alert nobody.
 
-// These spans count periods.
+// These durations are in periods.
 const (
 	heartbeatInterval = 240
 	// firstHeartbeat follows a start or a message. An event has no end, so the check would otherwise stay down for long.

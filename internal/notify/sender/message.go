@@ -13,16 +13,16 @@ import (
 // A Message is what is sent. A program gets it as JSON, and so does a URL with that format.
 type Message struct {
 	Node    string `json:"node"`
-	Level   string `json:"level"` // That of the worst news, where an end counts as ok.
+	Level   string `json:"level"` // The worst level in News, where an end counts as ok.
 	Subject string `json:"subject"`
 	Text    string `json:"text"` // It begins with the subject, because chat servers show only this field.
 	News    []Item `json:"news"`
 
 	isTest          bool
-	hasOpenFindings bool // Some node has a finding that lasts, whether it is among the news or not.
+	hasOpenFindings bool // Some node has a finding that lasts, whether or not it is in News.
 }
 
-// An Item is one piece of news in a message.
+// An Item is one alert in a message.
 type Item struct {
 	Change alerts.Change `json:"change"`
 	Level  string        `json:"level"`
@@ -61,8 +61,8 @@ func (m Message) withoutSubject(text string) string {
 	return strings.TrimPrefix(text, m.Subject+"\n\n")
 }
 
-// shortened returns the text, or as much of it as fits. A text that is cut begins with the headlines, so that the details of
-// the first news do not crowd out the others.
+// shortened returns the text, or as much of it as fits. A text that is cut begins with the headlines, so that the
+// details of the first alert do not crowd out the others.
 func (m Message) shortened(fits func(string) bool) string {
 	if fits(m.Text) {
 		return m.Text

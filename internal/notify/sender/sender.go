@@ -1,5 +1,5 @@
-// Package sender sends messages by mail, to a URL and to a program, when package news says so. A node and a witness each have
-// one Teller, and differ only in what they look at.
+// Package sender delivers messages by mail, to a URL and to a program, when package alerts says that they are due. A
+// node and a witness each have one Sender, and differ only in what they poll.
 package sender
 
 import (
@@ -21,32 +21,33 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// DefaultPeriod is the time between two looks.
+// DefaultPeriod is the interval between two polls.
 const DefaultPeriod = 15 * time.Second
 
-// A State has the ledgers of one machine, by the keys of their ways.
+// State has the ledgers of one machine, by the keys of their channels.
 type State struct {
 	Ledgers map[string]*alerts.Ledger `json:"ledgers"`
 }
 
-// StateFile is how a book is stored. The keys are digests of the URL, and the findings may have lines of the journal.
+// StateFile is how a State is stored. It is private, because the keys are digests of the URL, and the findings may
+// quote the journal.
 var StateFile = stored.Kind{IsPrivate: true, Limit: stored.LargeLimit, Next: "It is written again. What is wrong is told once more"}
 
-// A Peer is another node that has shown its book, with the dates shifted to this machine's clock.
+// A Peer is the State of another node, with the dates shifted to this machine's clock.
 type Peer struct {
 	Name string
 	State
 }
 
-// A Sender is not for several goroutines.
+// A Sender sends the messages of one machine. It is not safe for concurrent use.
 type Sender struct {
 	Node   string
 	Period time.Duration
-	Path   string // The file in which the book outlasts a reboot.
+	Path   string // The file in which the state survives a reboot.
 	Log    zerolog.Logger
 	// Ask returns the other nodes that answer. While all is well, it is called only for a heartbeat. It may be nil.
 	Ask func(context.Context) []Peer
-	// Show gets the book whenever it has changed, for the other nodes. It may be nil.
+	// Show publishes the encoded state for the other nodes whenever it has changed. It may be nil.
 	Show func(state []byte) error
 
 	state  State
@@ -54,13 +55,13 @@ type Sender struct {
 	saved  []byte
 	saving chan error // It is not nil while a write is under way.
 
-	heartbeatAt alerts.Time // When the next heartbeat is due. Settings have at most one way that needs any.
+	heartbeatAt alerts.Time // When the next heartbeat is due. At most one channel needs heartbeats.
 }
 
 // Now returns the date as a ledger has it.
 func Now() alerts.Time { return alerts.Time(time.Now().UnixMilli()) }
 
-// Load reads the book from the first of some files that can be used.
+// Load reads the state from the first of the files that can be used.
 func (t *Sender) Load(paths ...string) {
 	for _, path := range paths {
 		t.state = State{}
@@ -73,7 +74,7 @@ func (t *Sender) Load(paths ...string) {
 	t.state = State{}
 }
 
-// Round takes one look, and sends what is due by each way.
+// Round records one poll, and sends what is due on each channel.
 func (t *Sender) Round(ctx context.Context, channels []Channel, poll alerts.Poll) {
 	now, period := Now(), alerts.Time(t.Period.Milliseconds())
 	ledgers := map[string]*alerts.Ledger{}
@@ -96,7 +97,7 @@ func (t *Sender) Round(ctx context.Context, channels []Channel, poll alerts.Poll
 	if needsPeers && t.Ask != nil {
 		peers = t.Ask(ctx)
 	}
-	var sending sync.WaitGroup // A way that hangs must not hold up the others.
+	var sending sync.WaitGroup // A channel that hangs must not delay the others.
 	for _, w := range channels {
 		sending.Go(func() { t.deliver(ctx, now, w, peers) })
 	}
@@ -104,7 +105,7 @@ func (t *Sender) Round(ctx context.Context, channels []Channel, poll alerts.Poll
 	t.store()
 }
 
-// failure returns a sentence without a secret, or "" if the way is believed to work.
+// failure returns a sentence without any secret, or "" if the channel is believed to work.
 func (t *Sender) failure(w Channel) string {
 	var why string
 	if err := w.Check(); err != nil {
@@ -117,7 +118,7 @@ func (t *Sender) failure(w Channel) string {
 	return fmt.Sprintf("Messages %s cannot be sent: %s.", w.Name, why)
 }
 
-// Failures returns a sentence for each way that does not work. None has a secret.
+// Failures returns a sentence for each channel that does not work. None contains a secret.
 func (t *Sender) Failures(channels []Channel) (all []string) {
 	for _, w := range channels {
 		if text := t.failure(w); text != "" {
@@ -127,7 +128,8 @@ func (t *Sender) Failures(channels []Channel) (all []string) {
 	return all
 }
 
-// otherChannelFailures lets one way tell that another one fails. If that one fails on all nodes, one message says so.
+// otherChannelFailures lets one channel report that another one fails. If that one fails on all nodes, one message says
+// so.
 func (t *Sender) otherChannelFailures(own Channel, channels []Channel) (observations []alerts.Observation) {
 	for _, w := range channels {
 		if text := t.failure(w); text != "" && w.key != own.key {
@@ -137,7 +139,8 @@ func (t *Sender) otherChannelFailures(own Channel, channels []Channel) (observat
 	return observations
 }
 
-// deliver decides as of the look at now, so that nothing becomes due about which the peers were not asked.
+// deliver sends what is due on one channel. It uses the time of the poll as now, so that nothing becomes due about
+// which the peers were not asked.
 func (t *Sender) deliver(ctx context.Context, now alerts.Time, w Channel, peers []Peer) {
 	l := t.state.Ledgers[w.key]
 	var others []alerts.Peer
@@ -171,7 +174,8 @@ func (t *Sender) deliver(ctx context.Context, now alerts.Time, w Channel, peers 
 	}
 }
 
-// store writes nothing while nothing changes. A disk that is full or hangs is a reason for a message, so it stops none.
+// store saves the state if it has changed. It waits only briefly and ignores errors, because a full or hung disk is a
+// reason for a message and must not block one.
 func (t *Sender) store() {
 	text, err := StateFile.Encode(t.state)
 	if err != nil {
@@ -187,7 +191,7 @@ func (t *Sender) store() {
 	done := make(chan error, 1)
 	t.saving, t.saved = done, text
 	go func() {
-		_, err := os.Stat(filepath.Dir(t.Path)) // A folder that has vanished is not ours to make.
+		_, err := os.Stat(filepath.Dir(t.Path)) // Do not recreate a folder that has vanished.
 		if err == nil {
 			err = StateFile.WriteBytes(t.Path, text)
 		}

@@ -19,10 +19,10 @@ const TestTimeout = SendTimeout + 15*time.Second
 // A TestResult is what the sender of the real messages answers to "notify test".
 type TestResult struct {
 	Settings *notifyfile.Settings `json:"Settings"` // Those that the sender has used.
-	Failures []string             `json:"Failures"` // An element for each way, which is empty after a success.
+	Failures []string             `json:"Failures"` // One element per channel, which is empty after a success.
 }
 
-// SendTest sends a test by all ways at once. s may be nil.
+// SendTest sends a test message on all channels at once. s may be nil.
 func SendTest(ctx context.Context, node string, s *notifyfile.Settings) TestResult {
 	channels := Channels(s)
 	result := TestResult{s, make([]string, len(channels))}

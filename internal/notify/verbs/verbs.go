@@ -108,7 +108,7 @@ func runNotifier(c *verb.Call) int {
 		return c.Report(err)
 	}
 	n := &notify.Notifier{Node: node, Period: sender.DefaultPeriod, Log: c.JournalLog(), Peers: func() []string {
-		hosts, _ := hostsOf(c) // A wrong configuration is a finding, and this node tells of it alone.
+		hosts, _ := hostsOf(c) // A wrong configuration is a finding, and this node then reports it without asking its peers.
 		return hosts[1:]
 	}}
 	if c.Has("period") {

@@ -149,7 +149,7 @@ func (a *agent) bringUp() error {
 		if err = enableAndStart("urbd.service", a.unit()); err != nil {
 			return fmt.Errorf("%w\n'journalctl -u urbd -u %s' there says why", err, a.unit())
 		}
-		// An administrator may have masked the timer. Whatever keeps it off, health tells when a scrub is overdue.
+		// An administrator may have masked the timer. Whatever the cause, health reports an overdue scrub.
 		_ = enableAndStart("urbd-scrub.timer")
 	} else if _, down := daemonResources(a.job.Resource); down != nil {
 		err = a.startDaemon()
@@ -199,7 +199,7 @@ func (a *agent) startDaemon() error {
 	}
 }
 
-// run runs a program, and its error has all lines of the output, because a person waits for it.
+// run runs a program. Its error has all lines of the output, because an administrator reads it.
 func run(name string, args ...string) error {
 	if f, hasFailed := errors.AsType[*program.Failure](program.Run(context.Background(), name, args...)); hasFailed {
 		return fmt.Errorf("'%s' failed (%w):\n%s", f.Line, f.Err, strings.TrimSpace(f.Output))
@@ -232,7 +232,7 @@ func (a *agent) running() (*control.Resource, error) {
 	return &found[0], nil
 }
 
-// awaitPeers returns when all peers are connected and have told of their disks.
+// awaitPeers returns when all peers are connected and have reported their disks.
 func (a *agent) awaitPeers() error {
 	for deadline := time.Now().Add(protocol.ConnectTimeout); ; time.Sleep(100 * time.Millisecond) {
 		r, err := a.running()
@@ -254,14 +254,14 @@ func (a *agent) awaitPeers() error {
 	}
 }
 
-// promote declares this node's data the good ones, or those of all disks if they are zero. It never does so beside a disk with
-// data. It returns the path of the volume if that is an NBD socket.
+// promote forces this node's data to be the good copy, or declares all disks equal if they are zero. It never does so
+// if a peer's disk has data. It returns the path of the volume if that is an NBD socket.
 func (a *agent) promote(areAllZero bool) (socket string, err error) {
 	r, err := a.running()
 	if err != nil {
 		return "", err
 	}
-	// The first volume goes last, because a later run goes by it.
+	// The first volume goes last, because a later run checks only that one.
 	for _, d := range slices.Backward(r.Devices) {
 		if areAllZero && d.Info.DiskState == genl.UpToDate {
 			continue
@@ -292,8 +292,8 @@ func checkNoPeerHasData(r *control.Resource, volume uint32) error {
 	return nil
 }
 
-// retryOnResource repeats a command of urbdadm about the resource, which the daemon refuses while nodes that have just met compare
-// their disks.
+// retryOnResource retries a command of urbdadm for the resource. The daemon refuses such commands while nodes that have
+// just connected compare their disks.
 func (a *agent) retryOnResource(command string) error { return a.retry(command, a.job.Resource) }
 
 // retry runs urbdadm until it succeeds, or for as long as a connection may take.

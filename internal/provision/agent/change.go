@@ -120,9 +120,9 @@ func (a *agent) inspect(q *protocol.ChangeRequest) (*protocol.Inspection, error)
 	found := &protocol.Inspection{Survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
 		HasBackup: farcopy.Read(a.job.Resource) != nil}
 	found.Existing, found.Leftovers = "", *a.leftovers()
-	home, _ := farcopy.ReadDestination(a.job.Resource) // The health of the node tells of a file that cannot be read.
+	home, _ := farcopy.ReadDestination(a.job.Resource) // health reports a file that cannot be read.
 	found.HasSnapshotDestination = home != nil
-	if s, _ := servicefile.Read(a.job.Resource); s != nil { // The health of the node tells of a file that cannot be read.
+	if s, _ := servicefile.Read(a.job.Resource); s != nil { // health reports a file that cannot be read.
 		found.ServiceMode = s.Mode
 	}
 	if found.Definition, err = a.definition(); err != nil {
@@ -131,7 +131,7 @@ func (a *agent) inspect(q *protocol.ChangeRequest) (*protocol.Inspection, error)
 	if found.State, err = a.state(); err != nil {
 		return nil, err
 	}
-	found.Keys = a.readKeys(found.Definition) // The question for the state has had the daemon write lost files back.
+	found.Keys = a.readKeys(found.Definition) // The query for the state has made the daemon rewrite lost files.
 	if h := found.Definition.Host(s.Name); h != nil {
 		found.Named = useKnownPaths(found.Named, h.Volumes)
 	}
@@ -141,7 +141,7 @@ func (a *agent) inspect(q *protocol.ChangeRequest) (*protocol.Inspection, error)
 	return found, nil
 }
 
-// useKnownPaths gives the disks of v the names that the same devices have among known.
+// useKnownPaths replaces the disk paths of v by the paths under which known has the same devices.
 func useKnownPaths(v protocol.Volume, known []protocol.Volume) protocol.Volume {
 	for _, k := range known {
 		if sameDevice(v.Disk, k.Disk) {
@@ -176,7 +176,8 @@ func (a *agent) state() (*control.Resource, error) {
 	return control.FindResource(all.Resources, a.job.Resource), nil
 }
 
-// takeLock also has this process outlive the terminal's signals, so that it ends between two steps, with its input.
+// takeLock takes the lock that keeps other runs out. It also makes this process ignore the terminal's signals, so that
+// it ends only between two steps, when its input is closed.
 func (a *agent) takeLock() (err error) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGHUP)
 	if a.lock, err = os.OpenFile(statefile.ChangeLock.Path(folders.Run, a.job.Resource), os.O_RDONLY|os.O_CREATE, 0o600); err != nil {
@@ -200,7 +201,8 @@ func (a *agent) unitState() (isEnabled, isActive bool) {
 	return systemd.IsEnabled(unit["UnitFileState"]), unit["ActiveState"] == "active" || unit["ActiveState"] == "reloading"
 }
 
-// enrol comes before the node gets its file, because a later run takes a node with a file for one that is set up.
+// enrol enables the units of a joining node. It comes before the node gets its file, because a later run assumes that a
+// node with a file is set up.
 func (a *agent) enrol() error {
 	if !a.survey.Systemd {
 		return nil
@@ -208,7 +210,8 @@ func (a *agent) enrol() error {
 	return systemd.Enable(context.Background(), "urbd.service", a.unit())
 }
 
-// adjust enables no unit that is not enabled, because a cluster manager may be the one who starts the resource.
+// adjust brings the resource up as its file says. It does not enable a disabled unit, because a cluster manager may
+// start the resource.
 func (a *agent) adjust(skipDisk bool) error {
 	running, err := daemonResources(a.job.Resource)
 	switch isEnabled, _ := a.unitState(); {
@@ -231,7 +234,8 @@ func (a *agent) adjust(skipDisk bool) error {
 // program returns the path of a program that lies beside urbdadm.
 func (a *agent) program(name string) string { return filepath.Join(filepath.Dir(a.self), name) }
 
-// takeDown has the daemon refuse first, because systemd counts a unit as stopped even if its command has failed.
+// takeDown takes the resource down. It asks the daemon before it stops the unit, because systemd counts a unit as
+// stopped even if its command has failed.
 func (a *agent) takeDown() error {
 	r, err := a.state()
 	if err == nil && r != nil {

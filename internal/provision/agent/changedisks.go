@@ -103,12 +103,13 @@ func (a *agent) prepareDisk(q *protocol.ChangeRequest) error {
 }
 
 // isAsPlanned compares a device with what the plan has seen. The plan accepts a busy device only if the volume itself
-// has it, and such a one has been written since.
+// uses it, and such a device may have been written since.
 func isAsPlanned(now, planned *protocol.DiskFacts) bool {
 	return now == nil || !now.Busy && planned != nil && (planned.Busy || *now == *planned)
 }
 
-// eraseDisks erases the meta data of a resource that is down, and with wipe its data first. It says what it has left.
+// eraseDisks erases the meta data of a resource that is down, and with wipe its data first. It reports what it has left
+// untouched.
 func (a *agent) eraseDisks(wipe bool) (notes []string, err error) {
 	d, err := a.definition()
 	h := d.Host(a.survey.Name)

@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/textfile"
 )
 
-// draftFiles are the files of the machine, of which one has another text.
+// draftFiles is the machine's file system, with the text of one file replaced.
 type draftFiles struct {
 	config.Disk
 	path string
@@ -82,8 +82,8 @@ func (a *agent) writeText(text []byte) error {
 	return err
 }
 
-// removeResource takes away what the node remembers of a resource that is down. The file goes last, because a later run
-// goes by it.
+// removeResource removes the node's state files for a resource that is down. The configuration file goes last, because
+// a later run finds the resource by it.
 func (a *agent) removeResource() error {
 	d, err := a.definition()
 	if err != nil {
@@ -145,7 +145,7 @@ func (a *agent) removeFile() (isGone bool, err error) {
 	return true, nil
 }
 
-// filesWithout are the files of the machine, as they would be without one.
+// filesWithout is the machine's file system, with one file hidden.
 type filesWithout struct {
 	config.Disk
 	path string

@@ -10,10 +10,10 @@ import (
 	"github.com/urbd/urbd/internal/provision/protocol"
 )
 
-// A Confinement is all that the caller of an agent may touch: one resource, which has one path as its disk on every node.
+// A Confinement restricts the caller of an agent to one resource, which has the same disk path on every node.
 type Confinement struct{ Resource, Disk string }
 
-// check refuses a request that reaches further. c may be nil.
+// check refuses a request that goes beyond the confinement. c may be nil.
 func (c *Confinement) check(q *protocol.Request) error {
 	if c == nil {
 		return nil

@@ -178,8 +178,8 @@ func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, checksums *prot
 	return err
 }
 
-// getsZeroedDisks reports whether the agent is confined. Whoever confines an agent makes and enlarges its disk, with zeroes. A
-// hole would take the room that it has set aside.
+// getsZeroedDisks reports whether the agent is confined. The caller of a confined agent creates and enlarges the disks,
+// filled with zeroes. Zeroing them again could punch holes, and so give up the space that the caller has reserved.
 func (a *agent) getsZeroedDisks() bool { return a.confinement != nil }
 
 // zeroChunk zeroes the data disk for about a second, and returns the bytes that are left.

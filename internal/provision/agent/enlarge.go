@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
-// enlarge is the agent's side. The Primary also grows the volumes.
+// enlarge does StepEnlarge: it makes room for larger volumes on this node's disks. The Primary also grows the volumes.
 func (a *agent) enlarge(q *protocol.RestoreRequest) (notes []string, err error) {
 	r, err := a.running()
 	if err != nil {
@@ -62,8 +62,8 @@ func (a *agent) enlarge(q *protocol.RestoreRequest) (notes []string, err error) 
 	return nil, a.growOverChecksums(q.Needs)
 }
 
-// growOverChecksums grows the volumes that are still too small. A disk gives up its checksums only for a resize that names
-// a size. The second resize takes that limit away again.
+// growOverChecksums grows the volumes that are still too small into the space of their checksums. A disk gives up its
+// checksums only for a resize that names a size. The second resize removes that size limit again.
 func (a *agent) growOverChecksums(needs map[int]uint64) error {
 	r, err := a.running()
 	if err != nil {
@@ -85,8 +85,8 @@ func (a *agent) growOverChecksums(needs map[int]uint64) error {
 	return nil
 }
 
-// coarsen gives a disk the bitmap that leaves need bytes, and returns its bytes per bit. That is 0 if the disk has the room.
-// losesChecksums says that the disk has checksums, and that even this bitmap leaves no room for them.
+// coarsen gives a disk the bitmap that leaves need bytes for data, and returns its bytes per bit, or 0 if the disk
+// already has the room. losesChecksums is true if the disk has checksums, and even this bitmap leaves no room for them.
 func coarsen(v protocol.Volume, need uint64, dryRun bool) (bytesPerBit uint32, losesChecksums bool, _ error) {
 	mode := os.O_RDWR
 	if dryRun {

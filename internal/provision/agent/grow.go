@@ -22,7 +22,8 @@ func (a *agent) moveChecksums() error {
 	return err
 }
 
-// zeroNewSpace is the agent's side. It returns the bytes that are left.
+// zeroNewSpace does StepZero: it has the daemon zero the space by which the disks have grown. It returns the bytes that
+// are left.
 func (a *agent) zeroNewSpace(keepsNewSpace bool) (left uint64, _ error) {
 	r, err := a.state()
 	if err != nil {

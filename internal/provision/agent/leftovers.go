@@ -15,12 +15,12 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file is about the data of a resource that a node has outside its disks.
+// This file handles the data of a resource that a node has outside its disks: saved blocks, backups and state files.
 
 func (a *agent) leftovers() *protocol.Leftovers {
 	name, roots := a.job.Resource, statefile.Usual()
 	l := &protocol.Leftovers{Backups: roots.BackupFolders(name)}
-	if h, _, _ := farcopy.DestinationOf(name); h != nil && h.Location != "" && !slices.Contains(l.Backups, h.Location) { // health tells of a damaged file.
+	if h, _, _ := farcopy.DestinationOf(name); h != nil && h.Location != "" && !slices.Contains(l.Backups, h.Location) { // health reports a damaged file.
 		l.Backups = append(l.Backups, h.Location)
 	}
 	for _, f := range roots.SavedBlocks(name) {
@@ -45,8 +45,8 @@ func (a *agent) eraseBlocks(wipe bool) (*protocol.Leftovers, error) {
 	return &protocol.Leftovers{Blocks: paths}, err
 }
 
-// followRename fetches the files of a resource that has not been up since it got its name in the configuration. They stay
-// if the former name has other volumes too.
+// followRename takes over the state files of a resource that was renamed in the configuration, and has not been up
+// since. They stay if the former name has other volumes too.
 func (a *agent) followRename(former string, h *protocol.Host) error {
 	for _, minor := range knowndisks.Open(folders.VarLib).Minors(former) {
 		if !slices.ContainsFunc(h.Volumes, func(v protocol.Volume) bool { return v.Minor == int(minor) }) {
@@ -76,7 +76,8 @@ func (a *agent) forgetFormerVolumes() error {
 	return statefile.Usual().ForgetVolumesBut(a.job.Resource, volumes)
 }
 
-// removeNotifySettings takes the settings from a machine that leaves its last resource, because their URL may have a token.
+// removeNotifySettings removes the settings of "urbdadm notify" from a machine that leaves its last resource, because
+// their URL may have a token.
 func (a *agent) removeNotifySettings() (notes []string, _ error) {
 	if a.confinement != nil || !notifyfile.Exists() {
 		return nil, nil

@@ -13,8 +13,9 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// addClient makes a peer without a disk known to a daemon that has no record. A new peer counts as a lost disk until a second
-// command has made it a client. So it begins with an option that keeps it out of the count, and that adjust takes back.
+// addClient adds a diskless peer to a daemon that has no record. A new peer counts as a lost disk until a second
+// command has marked it as diskless. So it is added with an option that excludes it from quorum, which adjust later
+// removes.
 func (a *agent) addClient(name string) error {
 	r, err := a.state()
 	if err != nil || r == nil || slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Stats.Guarantee == protocol.RecordPromise }) ||
@@ -28,7 +29,8 @@ func (a *agent) addClient(name string) error {
 	return run(a.self, "peer-device-options", peer)
 }
 
-// forgetFormerPeers does what adjust leaves to the administrator where there is no record, or where it was too early.
+// forgetFormerPeers runs forget-peer for the nodes that have left the file. adjust leaves that to the administrator
+// where there is no record, or where it ran too early.
 func (a *agent) forgetFormerPeers() error {
 	d, err := a.definition()
 	if err != nil || d == nil {
@@ -78,7 +80,7 @@ func (a *agent) forget(ids []int) error {
 	return nil
 }
 
-// acceptPeer leaves the keys to the daemon while the resource is up.
+// acceptPeer forgets the stored key of a peer. While the resource is up, it asks the daemon to do so.
 func (a *agent) acceptPeer(nodeID uint32) error {
 	switch r, err := a.state(); {
 	case err != nil:
@@ -95,7 +97,8 @@ func (a *agent) acceptPeer(nodeID uint32) error {
 	return nil
 }
 
-// disconnectWitness is the agent's side of StepDisconnectWitness. In an orderly disconnect a Primary first learns to do without that vote.
+// disconnectWitness does StepDisconnectWitness. An orderly disconnect lets a Primary first arrange to do without the
+// witness's vote.
 func (a *agent) disconnectWitness() error {
 	r, err := a.state()
 	k := protocol.WitnessConnection(r)
@@ -123,8 +126,8 @@ func (a *agent) readKeys(d *protocol.Definition) *protocol.Keyring {
 	return keys
 }
 
-// noteRemoved has the daemon answer peers that are about to leave the file. It takes their addresses from the daemon, so
-// a repeated run finds nothing to note.
+// noteRemoved makes the daemon remember peers that are about to leave the file, so that it can tell them of their
+// removal. It takes their addresses from the daemon, so a repeated run finds nothing to do.
 func (a *agent) noteRemoved(names []string) error {
 	if len(names) == 0 {
 		return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// doRestoreStep is the agent's side.
+// doRestoreStep does one of the steps that "init --from" and package enlarge add.
 func (a *agent) doRestoreStep(s protocol.Step, q *protocol.RestoreRequest, r *protocol.RestoreReply) (err error) {
 	switch s {
 	case protocol.StepService:
@@ -31,8 +31,8 @@ func (a *agent) doRestoreStep(s protocol.Step, q *protocol.RestoreRequest, r *pr
 	return fmt.Errorf("the step %q is unknown", s)
 }
 
-// installStoppedService writes only the service's file. systemd hears of it when the service is resumed, so no unit that runs here
-// is touched.
+// installStoppedService writes only the service file. systemd gets its files when the service is resumed, so no unit
+// that runs here is touched.
 func (a *agent) installStoppedService(q *protocol.RestoreRequest) error {
 	name := a.job.Resource
 	if !a.survey.Systemd {

@@ -26,7 +26,7 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// takeSurvey looks at this node, and changes nothing.
+// takeSurvey examines this node, and changes nothing.
 func (a *agent) takeSurvey() (*protocol.Survey, error) {
 	s, isUp, err := a.surveyNode()
 	if err != nil {

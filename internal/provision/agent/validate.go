@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/transport/ktls"
 )
 
-// checkOptions refuses a resource that this node could read and not bring up, so that no file of it is written. r may be nil.
+// checkOptions refuses a resource that this node could parse but not bring up, so that no file is written for it. r may
+// be nil.
 func checkOptions(r *config.Resource, node string) error {
 	if r == nil {
 		return nil

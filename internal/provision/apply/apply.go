@@ -36,7 +36,7 @@ type change struct {
 	blocker        *nodeset.Node // By the plan, its kernel cannot grow the volume as it is used. It may be nil.
 }
 
-// byFile reports whether the wish is the file of this machine, and not the command line.
+// byFile reports whether the wanted state is this machine's file, and not the command line.
 func (c *change) byFile() bool { return len(c.spec.Nodes) == 0 && c.spec.Witness == nil }
 
 // Run gives a resource the nodes and disks of spec. If spec has neither nodes nor a witness, all nodes get this machine's
@@ -100,10 +100,10 @@ func (c *change) makePlan() (err error) {
 	return c.checkServiceOnNodes()
 }
 
-// checkPlanHolds plans again, because the question may have waited for hours.
+// checkPlanHolds plans again and compares, because the confirmation prompt may have waited for hours.
 func (c *change) checkPlanHolds() error {
 	if c.onlyWitness() {
-		return nil // changeWitness looks again.
+		return nil // changeWitness repeats its own checks.
 	}
 	if err := c.Refresh(c.Reached()); err != nil {
 		return err
@@ -236,7 +236,8 @@ func (c *change) introduce(p *nodeset.Node) error {
 	return nil
 }
 
-// retire asks the node's own daemon last, because something may have failed since the stage before.
+// retire removes the resource from a node. It first asks that node's own daemon again, because something may have
+// failed since the previous stage.
 func (c *change) retire(p *nodeset.Node) error {
 	for deadline := time.Now().Add(protocol.SettleTimeout); ; time.Sleep(protocol.PollPeriod) {
 		if err := c.Refresh([]*nodeset.Node{p}); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
-// await returns when the cluster is whole. A resync may take any time, as long as it moves.
+// await returns when the nodes are connected and in sync. A resync may take any time, as long as it makes progress.
 func (c *change) await(s reshape.Step) error {
 	var nodes []*nodeset.Node
 	for _, name := range s.Connected {
@@ -70,7 +70,7 @@ func leftToCopy(nodes []*nodeset.Node) (bytes uint64) {
 	return bytes
 }
 
-// notReadyReason says what keeps the cluster from being whole as one node sees it, or returns "".
+// notReadyReason returns what the wait is still for, as one node sees it, or "".
 func (c *change) notReadyReason(p *nodeset.Node, s reshape.Step) string {
 	if p.State == nil {
 		return c.Resource + " is not up on " + p.NodeName
@@ -113,9 +113,9 @@ func (c *change) connectionNotReady(name string, conn *control.Connection, needs
 	return ""
 }
 
-// awaitFirstRecord comes before a client of a rescue gets its disk. All nodes are connected then, and are about to make a
-// record. Under a record, a disk that waits for its resync does not raise the minimum redundancy, not even for the moment
-// until that is waived. The rescue goes on also if no record comes.
+// awaitFirstRecord waits for a record before the diskless node of a rescue gets its disk. All nodes are connected by
+// then, and are about to make one. Under a record, a disk that waits for its resync does not raise the minimum
+// redundancy, not even for the moment until that option is waived. The rescue continues even if no record comes.
 func (c *change) awaitFirstRecord(s reshape.Stage) error {
 	if !s.Rescues || s.Change != reshape.GainDisk || c.cluster.Quorum != forecast.Majority || c.Lead.Definition.RecordBlocker != "" {
 		return nil

@@ -10,7 +10,8 @@ import (
 	"github.com/urbd/urbd/internal/provision/reshape"
 )
 
-// This file is what apply does for a resource that has snapshots, or whose backup is repeated. A node that leaves loses the schedule in stepDown.
+// This file is what apply does for a resource that has snapshots, or a repeated backup. A node that leaves loses the
+// schedule in protocol.StepDown.
 
 func (c *change) hasBackup() bool {
 	return slices.ContainsFunc(c.All, func(p *nodeset.Node) bool { return p.IsKnown && p.HasBackup })
@@ -39,7 +40,7 @@ func (c *change) spreadBackup(layout reshape.Layout) error {
 	return j.Spread(staying)
 }
 
-// spreadSnapshotDestination is spreadBackup for the place of the snapshots.
+// spreadSnapshotDestination is spreadBackup for the destination of the snapshots.
 func (c *change) spreadSnapshotDestination(layout reshape.Layout) error {
 	j := &undo.Job{Resource: c.Resource, Out: c.out, Err: c.Stderr}
 	var staying []string
@@ -59,7 +60,8 @@ func (c *change) spreadSnapshotDestination(layout reshape.Layout) error {
 	return j.Spread(staying)
 }
 
-// spreadSettings gives the messages, the service, the repeated backup and the place of the snapshots to the nodes of a layout.
+// spreadSettings gives the nodes of a layout the settings of the messages, the service, the repeated backup and the
+// destination of the snapshots.
 func (c *change) spreadSettings(layout reshape.Layout) error {
 	c.spreadNotifySettings(layout)
 	if err := c.spreadService(layout); err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/provision/nodeset"
 )
 
-// This file has init and apply write that encryption is demanded. A node that has the demand turns kernel DRBD away.
+// This file adds 'require-encryption yes' to the files. A node with that option rejects kernel DRBD.
 
-// shouldRequireEncryption reports whether the files get the demand, unless they say something of encryption. It is added when that
-// can turn no node away, and to the other files if an interrupted run has written it to some.
+// shouldRequireEncryption reports whether the files get that option, unless they already configure encryption. It is
+// added when it cannot lock any node out, and to the remaining files if an interrupted run has written it to some.
 func (c *change) shouldRequireEncryption() bool {
 	requiresEncryption := func(p *nodeset.Node) bool { return p.Definition != nil && p.Definition.RequiresEncryption }
 	isInClear := func(k control.Connection) bool { return k.Info.State == genl.Connected && !k.Stats.Encrypted }

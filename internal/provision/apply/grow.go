@@ -58,8 +58,8 @@ func (c *change) howToFree(p *nodeset.Node) string {
 	return fmt.Sprintf("Unmount it on %s and stop its users, which 'urbdadm health %s' there names,", p.NodeName, c.Resource)
 }
 
-// prepareGrowth has the checksums take their part of the new room, and move there. A resize would move them too, but its
-// peers wait only for so long. This comes before all stages, because the volume may grow by itself in one of them.
+// prepareGrowth moves the checksums to the end of the grown disks. A resize would move them too, but its peers would
+// time out. This comes before all stages, because the volume may grow by itself in one of them.
 func (c *change) prepareGrowth() error {
 	for _, p := range c.Reached() {
 		if c.cluster == nil || !c.cluster.Grows || p.State == nil {
@@ -80,7 +80,7 @@ func (c *change) hasGrown(p *nodeset.Node) bool {
 	return p.State != nil && len(p.State.Devices) == 1 && p.State.Devices[0].Stats.Size<<9+noticeableRoom > c.room()
 }
 
-// resize leaves a volume that has grown by itself, as it does when its last small disk is replaced.
+// resize grows the volume, unless it has grown by itself, as it does when its last small disk is replaced.
 func (c *change) resize(p *nodeset.Node) error {
 	layout := c.stages[len(c.stages)-1].Layout
 	var nodes []*nodeset.Node

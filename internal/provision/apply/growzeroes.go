@@ -14,8 +14,8 @@ import (
 	"github.com/urbd/urbd/internal/provision/protocol"
 )
 
-// This file has the daemons zero the space by which a volume is to grow. A resize would wait for that too, but a service may
-// have to be stopped for the resize.
+// This file has the daemons zero the space by which a volume is to grow, ahead of the resize. A resize would wait for
+// the zeroing too, but a service may have to be stopped for the whole resize.
 
 // keptDisks returns the nodes whose present disks grow with the volume.
 func (c *change) keptDisks() []*nodeset.Node {
@@ -58,7 +58,7 @@ func (c *change) unzeroedRoom(disks []*nodeset.Node) (bytes uint64, holders []st
 	return bytes, holders
 }
 
-// zeroNewSpace returns when the disks of some nodes have their new room ready. They work side by side.
+// zeroNewSpace returns when the disks of some nodes have zeroed their new space. They work in parallel.
 func (c *change) zeroNewSpace(nodes []*nodeset.Node) error {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(p *nodeset.Node) bool { return p.State == nil })
 	began := time.Now()

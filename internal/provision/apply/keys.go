@@ -8,17 +8,18 @@ import (
 	"github.com/urbd/urbd/internal/provision/protocol"
 )
 
-// This file has nodes accept a peer that stays in the resource, and that they would refuse by its key. ssh vouches for
-// the machine. A key that is still right is never given up, because a stranger at the peer's address would be let in then.
+// This file makes nodes accept a peer that stays in the resource, but that they would refuse because its key has
+// changed. ssh has authenticated the machine. A stored key that is still right is never reset, because another machine
+// at the peer's address could then get in.
 
-// An keyReset is a node that is to give up what it demands of a peer.
+// A keyReset is a node that is to forget the key that it expects of a peer.
 type keyReset struct {
 	node   *nodeset.Node
 	peer   string
 	peerID int
 }
 
-// keyResets leaves out the machines that join, which are introduced in their own stage.
+// keyResets returns the keys to forget. It leaves out joining machines, which are introduced in their own stage.
 func (c *change) keyResets() (all []keyReset) {
 	stays := func(p *nodeset.Node) bool { return c.targets[p.NodeName].wanted != nil && !c.joins(p) }
 	for _, node := range c.Reached() {

@@ -15,8 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/provision/reshape"
 )
 
-// This file keeps apply from giving up the last good copy of a block. A disk that is UpToDate may still have blocks that
-// have rotted or cannot be read. So before a disk goes, a scrub mends the others from it. A dead disk goes unasked.
+// This file keeps apply from removing the last good copy of a block. A disk that is UpToDate may still have corrupt or
+// unreadable blocks. So before a disk is removed, a scrub repairs the other disks from it. A dead disk is removed
+// without a scrub.
 
 // leavers returns the nodes whose present disks a stage takes away.
 func (c *change) leavers(s reshape.Stage) (all []*nodeset.Node) {
@@ -50,7 +51,8 @@ func (c *change) keepLastCopies(s reshape.Stage) error {
 	return nil
 }
 
-// scrubBeforeLoss has all copies compared and mended, and judges what is left. It ends early if the leaver's disk fails.
+// scrubBeforeLoss runs a scrub that compares and repairs all copies, and checks what it leaves. It ends early if the
+// leaving disk fails.
 func (c *change) scrubBeforeLoss(leaver *nodeset.Node) error {
 	at := slices.IndexFunc(c.Reached(), func(p *nodeset.Node) bool { return p.State != nil })
 	if at < 0 {
@@ -96,7 +98,7 @@ func (c *change) howToGoUnchecked(leaver *nodeset.Node) string {
 	return fmt.Sprintf("To give the disk of %s up all the same, run 'urbdadm detach %s' there", leaver.NodeName, c.Resource)
 }
 
-// checkScrubResult refuses unless all that the scrub has left is wrong only on the disk of leaver.
+// checkScrubResult refuses unless every block that the scrub has left is wrong only on the disk of leaver.
 func (c *change) checkScrubResult(s *control.Scrub, leaver *nodeset.Node) error {
 	others := ^uint32(1 << leaver.State.Opts.NodeID)
 	fault, next := "", ""

@@ -21,7 +21,7 @@ import (
 // noticeableRoom is the least growth of a volume, in bytes.
 const noticeableRoom = health.NoticeableRoom << 9
 
-// goodVolumes returns the volumes of the wish of which some node has a good copy.
+// goodVolumes returns the wanted volumes of which some node has a good copy.
 func (c *change) goodVolumes() (numbers []int) {
 	for _, v := range c.Lead.Own().Volumes {
 		if slices.ContainsFunc(c.members(), func(p *nodeset.Node) bool { return p.HasGoodDisk(v.Number) }) {
@@ -51,7 +51,7 @@ func (c *change) hasQuorum(p *nodeset.Node) bool {
 	return c.allVolumes(p, func(d *control.Device) bool { return d.Info.HasQuorum })
 }
 
-// viewpoint returns the node whose view counts where the nodes are apart.
+// viewpoint returns the node whose view counts if the cluster is partitioned.
 func (c *change) viewpoint() *nodeset.Node {
 	rank := func(p *nodeset.Node) (rank int) {
 		for _, counts := range []bool{c.hasQuorum(p), p.IsPrimary(), c.isGood(p), c.targets[p.NodeName].wanted != nil, p.State != nil} {
@@ -146,8 +146,8 @@ func (c *change) sizeOf(number int) (bytes uint64) {
 	return bytes
 }
 
-// room returns the bytes that the smallest wanted disk has for the only volume. It is 0 if a disk does not tell, or if the
-// option size has the last word.
+// room returns the bytes that the smallest wanted disk has for the only volume. It is 0 if a disk does not report it,
+// or if the option size sets the size.
 func (c *change) room() uint64 {
 	room := uint64(math.MaxUint64)
 	for _, p := range c.All {

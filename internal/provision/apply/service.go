@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/internal/service"
 )
 
-// This file is what apply does for a resource that has a service. A node that leaves loses the service in stepDown.
+// This file is what apply does for a resource that has a service. A node that leaves loses the service in
+// protocol.StepDown.
 
 func (c *change) hasService() bool {
 	return slices.ContainsFunc(c.All, func(p *nodeset.Node) bool { return p.IsKnown && p.HasService })
@@ -39,7 +40,7 @@ func (c *change) checkService() error {
 	return nil
 }
 
-// checkServiceOnNodes has the nodes that stay or join look whether they could run the service.
+// checkServiceOnNodes has the nodes that stay or join check whether they could run the service.
 func (c *change) checkServiceOnNodes() (err error) {
 	if !c.hasService() {
 		return nil

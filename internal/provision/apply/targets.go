@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// target is what a machine has, and what it shall have.
+// A target is the current and the wanted configuration of one machine.
 type target struct {
 	now    *protocol.Host // It is nil for a machine that is no node yet.
 	wanted *protocol.Host // It is nil for a node that is to be removed.
@@ -93,7 +93,8 @@ func (c *change) currentHost(p *nodeset.Node) *protocol.Host {
 	return &h
 }
 
-// unconfiguredHost stands for a node that only daemons still know. In doubt it has disks, and so may have newer data.
+// unconfiguredHost stands for a node that only the daemons still know. Unless known otherwise, it is assumed to have
+// disks, and so perhaps newer data.
 func (c *change) unconfiguredHost(name string) *protocol.Host {
 	h := &protocol.Host{Name: name, ID: -1}
 	for _, v := range c.Lead.Own().Volumes {
@@ -131,7 +132,7 @@ func addressOf(a config.Address) netip.Addr {
 	return addr
 }
 
-// assignIdentity gives a joining machine its node id, address and port, as far as it has none that fit.
+// assignIdentity gives a joining machine a node-id, an address and a port, unless it has ones that fit.
 func (c *change) assignIdentity(p *nodeset.Node, h *protocol.Host) error {
 	if !provision.NodeName().MatchString(p.NodeName) {
 		return fmt.Errorf("%s calls itself %q (uname -n): give it a plain host name", p.Arg.Host, p.NodeName)

@@ -31,8 +31,8 @@ func changesNodes(s reshape.Stage) bool {
 	return s.Change != reshape.Grow && (s.Change != reshape.Settle || len(s.Dropped) > 0)
 }
 
-// copyFile has the last stage write the lead's file. The stage before it gets no texts, and so only waits. The states
-// between two changes would need files that the user has not written, and that would take the place of the user's.
+// copyFile has the last stage write the lead's file to all nodes. The stage before it gets no texts, and so only waits.
+// Intermediate stages would need generated files, which would overwrite the user's.
 func (c *change) copyFile() (err error) {
 	if len(c.stages) > 2 || len(c.stages) == 2 && changesNodes(c.stages[0]) {
 		return fmt.Errorf("%s changes several nodes at once, which is safe only in this order:\n%s\n"+

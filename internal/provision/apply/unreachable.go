@@ -10,12 +10,12 @@ import (
 
 // This file is what apply does about nodes that it removes and cannot reach. They keep their file, and may come back.
 
-// unreachableRemoved returns those nodes of a stage.
+// unreachableRemoved returns the nodes that a stage removes without reaching them.
 func (c *change) unreachableRemoved(s reshape.Stage) []string {
 	return slices.DeleteFunc(slices.Clone(s.Dropped), func(name string) bool { return c.Find(name).Session != nil })
 }
 
-// describeUnreachable returns the lines of the plan that say what becomes of them, and what remains dangerous.
+// describeUnreachable returns the lines of the plan that say what becomes of such nodes, and what remains dangerous.
 func (c *change) describeUnreachable(s reshape.Stage) (lines []string) {
 	names := c.unreachableRemoved(s)
 	if len(names) == 0 {

@@ -42,9 +42,9 @@ func (c *change) configuredKeys() (keys []string) {
 	return keys
 }
 
-// reusableKeys returns the filed keys that these servers may keep. A server that leaves takes its key along, so the others get
-// new ones. A key tells for which servers it was made, so a run that follows an interrupted one still sees that. Keys that the
-// witness refuses are replaced too.
+// reusableKeys returns the configured keys that these servers may keep. A server that leaves takes its key along, so
+// the others get new ones. A key encodes for which servers it was made, so a run after an interrupted one still detects
+// that. Keys that the witness refuses are replaced too.
 func (c *change) reusableKeys(servers []confedit.Host) []string {
 	for _, p := range c.Reached() {
 		k := p.WitnessConnection()

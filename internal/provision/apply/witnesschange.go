@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// changeWitness parts all servers from the old witness before it writes a file. A repeated run could not tell any more
-// with which key a connection was made.
+// changeWitness disconnects all servers from the old witness before it writes any file. Otherwise a repeated run could
+// not tell with which key a connection was made.
 func (c *change) changeWitness() error {
 	w := c.witnessChange
 	if w == nil {

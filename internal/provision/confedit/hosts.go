@@ -77,7 +77,7 @@ func (f File) WithHosts(hosts []Host) (File, error) {
 	return f.with(e.Text)
 }
 
-// meaning returns the resource as it would be without the rest of the configuration.
+// meaning parses the resource alone, without the rest of the configuration.
 func (f decoded) meaning() (*config.Resource, error) {
 	s := f.section()
 	if s == nil {
@@ -272,7 +272,7 @@ func (e *editor) addMesh() {
 	e.Text = insertAfter(e.Text, all[len(all)-1], "connection-mesh { hosts "+strings.Join(names, " ")+"; }")
 }
 
-// verify has the real parser say whether the edits have done all that was wanted, and no more.
+// verify parses the result, and checks that the edits have done all that was wanted, and no more.
 func (e *editor) verify(hosts []Host) error {
 	after, err := e.meaning()
 	if err != nil {

@@ -24,9 +24,10 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file is what "init --from" adds to init. It only reads the backup's folder, which may belong to a site that is alive.
+// This file is what "init --from" adds to init. It only reads the backup's destination, which may belong to a site that
+// is still running.
 
-// backupRestore is an Origin whose state is open.
+// A backupRestore is a BackupSource whose backup is open.
 type backupRestore struct {
 	*provision.BackupSource
 	from      backup.Reader
@@ -35,15 +36,15 @@ type backupRestore struct {
 	inherited []config.Setting
 
 	isUnfinished   bool   // An earlier run has begun to restore.
-	whyNotAService string // Why the nodes do not get the file of the state's service.
+	whyNotAService string // Why the nodes do not get the service that the backup has.
 }
 
-// openBackup opens the state, and reads what it holds beside the volumes.
+// openBackup opens the backup, and reads what it holds beside the volumes.
 func openBackup(spec *provision.Spec, members []*member, stderr io.Writer) (_ *backupRestore, err error) {
 	s, word := &backupRestore{BackupSource: spec.From}, spec.From.Backup
 	var last control.Restore
 	for _, m := range members {
-		if m.Restore.Version > last.Version { // A node that was cut off may have missed the end. One that is in doubt knows nothing.
+		if m.Restore.Version > last.Version { // A node that was cut off may have missed the end. One that is unsure about the restore knows nothing.
 			last = m.Restore
 		}
 	}
@@ -100,7 +101,7 @@ func (s *backupRestore) sectorOf(v model.Volume, stderr io.Writer) uint32 {
 	return found.Sector
 }
 
-// prepareRestore finds out what only the nodes or the state's data can tell.
+// prepareRestore gathers the facts that only the nodes or the backup's data can give.
 func (p *plan) prepareRestore(stderr io.Writer) {
 	s := p.restore
 	for _, part := range p.parts() {
@@ -124,7 +125,7 @@ func (p *plan) prepareRestore(stderr io.Writer) {
 	}
 }
 
-// usableService returns the state's service without a check that could only fail.
+// usableService returns the backup's service, without a check command that could only fail.
 func (s *backupRestore) usableService() *servicefile.Service {
 	usable := *s.setup.Service
 	if setup.IsIncomplete(usable.CheckCommand) {
@@ -133,7 +134,7 @@ func (s *backupRestore) usableService() *servicefile.Service {
 	return &usable
 }
 
-// checkStoredRoom refuses a disk that cannot take the state's volume.
+// checkStoredRoom refuses a disk that cannot take the backup's volume.
 func (p *plan) checkStoredRoom(m *member) error {
 	n, need := m.node, uint64(p.stored.Size)
 	switch {
@@ -150,7 +151,7 @@ func (p *plan) checkStoredRoom(m *member) error {
 	return fmt.Errorf("%s is too small for volume %d of the backup %s: %d KiB are missing. Make it larger, or %s", n.Disk, p.stored.Number, p.restore.backup.Name(), (p.growthFor(m, need)+1023)>>10, other)
 }
 
-// restores reports whether this run writes the state. It never does so over data that are whole.
+// restores reports whether this run restores the backup. It never overwrites complete data.
 func (p *plan) restores() bool { return p.source() != nil || p.restore.isUnfinished }
 
 // showRestore prints what comes from the backup. Every handler and command is shown, because they will run as root.
@@ -226,7 +227,7 @@ func printable(text string) string {
 	return b.String()
 }
 
-// verifyBackup reads the whole state, so that no disk is overwritten for one that is damaged.
+// verifyBackup reads the whole backup, so that no disk is overwritten with a damaged one.
 func (p *plan) verifyBackup() error {
 	s := p.restore
 	if s == nil || !p.restores() {
@@ -239,7 +240,7 @@ func (p *plan) verifyBackup() error {
 	return nil
 }
 
-// finishRestore restores the state into the resource, whose nodes are connected.
+// finishRestore restores the backup into the resource, whose nodes are connected.
 func (p *plan) finishRestore(std provision.Streams) error {
 	ctx, s, name := context.Background(), p.restore, p.spec.Resource
 	to, err := p.chooseRestorer(std.Err)
@@ -292,7 +293,7 @@ func (p *plan) finishRestore(std provision.Streams) error {
 	return nil
 }
 
-// chooseRestorer returns the node that writes the state: the Primary, or else one that can become it.
+// chooseRestorer returns the node that restores the backup: the Primary, or else one that can become it.
 func (p *plan) chooseRestorer(stderr io.Writer) (best *restorer, _ error) {
 	bestRank := -1
 	for _, m := range p.members {

@@ -8,12 +8,12 @@ import (
 	"github.com/urbd/urbd/internal/backup/setup"
 )
 
-// This file chooses the options of a backup's configuration that a new start takes over.
+// This file chooses the options of a backup's configuration that the restored resource inherits.
 
 var (
-	// siteOptions are options that name its keys, its CPUs, its disks or its other resources.
+	// siteOptions are specific to the old site: they name its keys, CPUs, disks or other resources.
 	siteOptions = []string{"tls", "tls-keyring", "tls-privkey", "tls-certificate", "cpu-mask", "size", "resync-after"}
-	// topologyOptions are options that were chosen for a number of nodes and disks.
+	// topologyOptions were chosen for a particular number of nodes and disks.
 	topologyOptions = []string{"quorum", "quorum-minimum-redundancy", "auto-promote"}
 )
 
@@ -67,7 +67,7 @@ func commonTo(lists []config.List) config.List {
 	})
 }
 
-// withInherited returns init's own lines of a section together with the carried settings, which win.
+// withInherited returns init's own lines of a section together with the inherited settings, which take precedence.
 func withInherited(own []string, section config.Section, inherited []config.Setting) []string {
 	lines := slices.Clone(own)
 	for _, s := range inherited {

@@ -36,9 +36,9 @@ type plan struct {
 	choices
 	witness *confedit.Witness // It is nil for none.
 
-	// The rest is for a new start.
+	// The rest is for "init --from".
 	restore      *backupRestore
-	stored       model.Volume // The volume of the state that the disks of members get.
+	stored       model.Volume // The volume of the backup that the disks of members get.
 	maxSector    uint32       // The largest sector on which its data can be used, or 0.
 	extraVolumes []*plan      // There is one for each further volume, with members of its own.
 }
@@ -46,8 +46,7 @@ type plan struct {
 // parts returns a plan for each volume.
 func (p *plan) parts() []*plan { return append([]*plan{p}, p.extraVolumes...) }
 
-// makePlan picks the addresses and choices. It does not judge the disks: checkDisks does.
-// start may be nil.
+// makePlan picks the addresses and choices. checkDisks checks the disks later. restore may be nil.
 func makePlan(spec *provision.Spec, members []*member, start *backupRestore) (*plan, error) {
 	p := &plan{spec: spec, members: members, restore: start}
 	if start != nil {
@@ -312,7 +311,7 @@ func (p *plan) stepsOf(m *member) (steps []string) {
 	return steps
 }
 
-// checksumsOf returns the wish for the disk of a node.
+// checksumsOf returns the checksums to request for the disk of a node.
 func (p *plan) checksumsOf(m *member) *protocol.ChecksumRequest {
 	w := p.spec.ChecksumRequestFor(m.Disk, m.MetaDisk, max(uint64(p.stored.Size), p.keptBytes()))
 	if w == nil {

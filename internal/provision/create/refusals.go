@@ -135,7 +135,7 @@ func (p *plan) checkSector(m *member) error {
 // usable returns the bytes that the disk of m has for data.
 func (p *plan) usable(m *member) uint64 { return p.usableAt(m, m.Disk.Size) }
 
-// capacity returns how much of that the checksums leave to the volume.
+// capacity returns how many of the usable bytes the checksums leave to the volume.
 func (p *plan) capacity(m *member) uint64 {
 	return cmp.Or(p.checksumsOf(m).DataCapacity(p.shapeAt(m.Disk.Size)), p.usable(m))
 }

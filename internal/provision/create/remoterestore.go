@@ -10,8 +10,8 @@ import (
 	"github.com/urbd/urbd/internal/provision/protocol"
 )
 
-// This file has both sides of the steps that a new start adds. The blocks of the state go through the agent's session if
-// the command is not typed on a node with a disk, so the nodes need no way to the folder.
+// This file restores a backup through an agent's session. That is done if the command is not run on a node with a disk,
+// so the nodes need no access to the backup's destination.
 
 // remoteResource is a restore.Destination behind an agent.
 type remoteResource struct {

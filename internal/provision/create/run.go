@@ -42,7 +42,7 @@ func Run(spec *provision.Spec, mode provision.Mode, std provision.Streams) error
 		if start, err = openBackup(spec, members, std.Err); err != nil {
 			return provision.Unchanged(err)
 		}
-		defer start.from.Close() // Until then the folder does not remove the state.
+		defer start.from.Close() // Until then the backup is held against pruning.
 	}
 	p, err := makePlan(spec, members, start)
 	if err != nil {

@@ -86,8 +86,8 @@ type preparation struct {
 	err     error
 }
 
-// prepareDisks has all disks do their zeroes side by side, a piece in each round, and then make their meta data. StepStart
-// makes those of a first volume that needs no zeroes.
+// prepareDisks zeroes all disks in parallel, a chunk per round, and then creates their meta data. StepStart creates
+// those of a first volume that needs no zeroes.
 func (p *plan) prepareDisks(out io.Writer) error {
 	var open []*preparation
 	for _, part := range p.parts() {

@@ -208,7 +208,8 @@ func removeFrom(out io.Writer, nodes []*nodeset.Node, wipe, leaves bool) error {
 	return nil
 }
 
-// showLeftoverPlan says what destroy would do with them. l is nil for a node that cannot tell.
+// showLeftoverPlan says what destroy would do with the data that a node has outside its disks. l is nil for a node that
+// cannot report them.
 func showLeftoverPlan(w io.Writer, l *protocol.Leftovers, wipe bool) {
 	for _, path := range l.Blocks {
 		if wipe {

@@ -58,5 +58,5 @@ func (r *Plan) Run() error {
 	return nil
 }
 
-// Close lets the nodes go.
+// Close ends the sessions with the nodes.
 func (r *Plan) Close() { r.nodes.Close() }

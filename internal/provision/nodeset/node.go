@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/internal/provision/protocol"
 )
 
-// Node is a machine that apply or destroy has to do with.
+// Node is a machine that apply or destroy works with.
 type Node struct {
 	NodeName string          // As the configuration has it, or else uname.
 	Arg      *provision.Node // It is nil unless the command line names the machine.

@@ -59,8 +59,8 @@ func (c *Set) contact(sshHost string, named *provision.Node) (p *Node, err error
 	return p, nil
 }
 
-// Discover contacts the nodes of the command line, and all nodes that the resource has by the word of any of its nodes. It
-// does so one after the other, because ssh may ask for a password.
+// Discover contacts the nodes of the command line, and every node that any node of the resource knows. It does so one
+// after the other, because ssh may ask for a password.
 func (c *Set) Discover(nodes []*provision.Node) error {
 	for _, n := range nodes {
 		p, err := c.contact(n.Host, n)
@@ -123,8 +123,8 @@ func (c *Set) FindLead() error {
 	return nil
 }
 
-// isKnownAs reports whether a name stands for an address. It only spares a second attempt at a machine that ssh has not
-// reached, so it takes what the file of hosts or a prompt name server says, and does not wait for a silent one.
+// isKnownAs reports whether a name resolves to an address. It only saves a second attempt at a machine that ssh has not
+// reached, so it uses a short timeout, and does not wait for a slow name server.
 func isKnownAs(address, name string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()

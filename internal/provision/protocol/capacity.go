@@ -12,7 +12,7 @@ import (
 // ChecksumRequest asks for checksums on a new disk. A disk that lacks the room gets them when it has grown.
 type ChecksumRequest struct {
 	Needs     uint64 `json:"Needs"`     // The bytes that the checksums have to leave for the volume.
-	KeepsData bool   `json:"KeepsData"` // The disk has data that stay, and whose checksums have to be learnt.
+	KeepsData bool   `json:"KeepsData"` // The disk has data that stay, whose checksums have to be computed.
 }
 
 // DataCapacity returns the bytes that checksums leave for data beside meta data of a shape. It returns 0 if the disk goes

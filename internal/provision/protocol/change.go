@@ -21,7 +21,7 @@ const (
 	StepAdjust            Step = "adjust"  // brings the resource up as the file has it
 	StepForget            Step = "forget"  // forgets the nodes that have left the file
 	StepScrub             Step = "scrub"   // begins a scrub
-	StepChecksums         Step = "sums"    // gives the new room of the disks to their checksums first
+	StepChecksums         Step = "sums"    // moves the checksums to the end of the grown disks
 	StepZero              Step = "zero"    // has the disks zero their new room, and tells how much is left
 	StepResize            Step = "resize"  // grows the volume
 	StepDown              Step = "down"    // takes the resource down, also for the next boot
@@ -80,7 +80,7 @@ type Inspection struct {
 	HasService             bool              `json:"HasService"`
 	ServiceMode            servicefile.Mode  `json:"ServiceMode"`      // It is empty without a service that can be read.
 	HasBackup              bool              `json:"HasBackup"`        // It repeats a backup of the resource.
-	HasSnapshotDestination bool              `json:"HasHome,omitzero"` // It knows a place for the snapshots of the resource.
+	HasSnapshotDestination bool              `json:"HasHome,omitzero"` // It has a destination for the snapshots of the resource.
 	Sector                 uint32            `json:"Sector"`           // The largest sector of the disks that are attached.
 	Capacity               uint64            `json:"Room"`             // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
 	Unmaps                 bool              `json:"Unmaps,omitzero"`  // That disk is known to zero new room without writing each block.
@@ -92,11 +92,12 @@ type Inspection struct {
 // Keyring has the public keys that a node has stored.
 type Keyring struct {
 	Own []byte `json:"Own"` // It is nil if the node has none yet.
-	// Expected has what the node demands of its peers, by node-id. A key is empty if it is lost, and no machine passes then.
+	// Expected has the keys that the node expects of its peers, by node-id. A lost key is empty, and no machine is
+	// accepted then.
 	Expected map[int][]byte `json:"Demanded"`
 }
 
-// Leftovers are the paths of those data.
+// Leftovers are the paths of the data of a resource that a node has outside its disks.
 type Leftovers struct {
 	Blocks  []string `json:"Blocks"`  // destroy --wipe overwrites and removes these.
 	Changed []string `json:"Changed"` // A command has written blocks there, and somebody has changed or replaced the file since.

@@ -38,7 +38,7 @@ type Request struct {
 	Zeroes    bool             `json:"Zeroes,omitzero"` // StepMeta: the disk is zeroed first. StepPromote: all disks were.
 	Spare     SpareRoom        `json:"Spare,omitzero"`  // StepMeta
 
-	Restore *RestoreRequest `json:"Start,omitempty"`  // for the steps of a new start
+	Restore *RestoreRequest `json:"Start,omitempty"`  // for the steps of "init --from" and of package enlarge
 	Change  *ChangeRequest  `json:"Change,omitempty"` // for the steps of apply and destroy
 }
 

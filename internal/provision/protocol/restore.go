@@ -9,7 +9,7 @@ import (
 const (
 	StepService Step = "service" // writes the file of a service, which is stopped
 	StepPrimary Step = "primary" // promotes a node of a resource that has data
-	StepRestore Step = "restore" // does what a restore.Destination is asked for, or just looks
+	StepRestore Step = "restore" // does one call of restore.Destination, or only reports the last restore
 	StepEnlarge Step = "room"    // gives the volumes more of their disks
 )
 
@@ -22,7 +22,7 @@ type RestoreRequest struct {
 	Remember      *control.Restore `json:"Remember,omitempty"`
 	Open          []model.Volume   `json:"Open,omitempty"`
 	Write         *WriteRequest    `json:"Write,omitempty"`
-	MarksSetupDue bool             `json:"NotesStart,omitzero"` // The node notes that it has neither a backup nor messages yet.
+	MarksSetupDue bool             `json:"NotesStart,omitzero"` // The node records that its backup and its messages are yet to be set up.
 }
 
 type WriteRequest struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
-// Session is the way to the agent of one node.
+// Session is the connection to the agent of one node.
 type Session struct{ *remote.Session }
 
 func Open(host string, stderr io.Writer) (*Session, error) {

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
-// Cluster is what a resource has, and what it shall have.
+// Cluster is the current and the wanted state of a resource's nodes.
 type Cluster struct {
 	Resource string
 	Nodes    []Node
@@ -16,7 +16,7 @@ type Cluster struct {
 	HasQuorum          bool          // The nodes that are present have quorum, or need none.
 	HasRecord          bool          // The promise is "urbd".
 	Grows              bool          // All wanted disks have room for a larger volume.
-	IsFromFile         bool          // The wish is a file, so a node can change in one stage only.
+	IsFromFile         bool          // The wanted state is given as a file, so each node can change in only one stage.
 }
 
 // Witness says whether a resource has a witness, which votes like a node without a disk.
@@ -93,7 +93,8 @@ func (n *Node) takesPart() bool { return n.Member && n.Configured }
 // isDropped reports whether the node is to go, and is away already.
 func (n *Node) isDropped() bool { return n.Member && !n.Wanted && !n.Present }
 
-// dropsCopy reports whether the node is dropped with a disk that could still serve. One that has lost its file has left already.
+// dropsCopy reports whether the node is dropped with a disk that could still serve. A node that has lost its file has
+// already left.
 func (n *Node) dropsCopy() bool {
 	return n.isDropped() && n.Disk != "" && (n.Configured || !n.Reachable)
 }
@@ -103,7 +104,7 @@ func (n *Node) keepsDisk() bool { return n.Wanted && n.Disk == n.WantedDisk && !
 
 func (n *Node) adds() bool { return n.change() < ReplaceDisk }
 
-// isRescued reports whether something is to be added to a cluster that is in need (rule 1).
+// isRescued reports whether the plan is a rescue (rule 1 of the package comment).
 func (c *Cluster) isRescued() bool {
 	copies := len(c.names((*Node).isGood))
 	return !c.HasRecord && c.Quorum != forecast.Off && c.has((*Node).adds) && (copies == 1 || copies > 1 && !c.keepsQuorum(nil))

@@ -88,13 +88,13 @@ func (c *Cluster) checkStart() error {
 	return nil
 }
 
-// settle makes the first stage, and leaves c as that stage does.
+// settle plans the first stage, and updates c to the state after it.
 func (c *Cluster) settle() (Stage, error) {
 	stage := Stage{Change: Settle, Dropped: c.names((*Node).isDropped), Rescues: c.isRescued()}
 	if err := c.clone().bringBack(); err != nil && !stage.Rescues { // A node may be back before the dropped ones are forgotten.
 		return stage, err
 	}
-	// A Primary that has outlasted one loss after the other has its quorum from the record, and needs no absent node.
+	// A Primary that has survived one loss after the other has its quorum from the record, and needs no absent node.
 	needsNoAbsent := c.HasRecord && c.HasQuorum && !c.keepsQuorum(nil)
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; n.isDropped() {
@@ -166,7 +166,7 @@ func (c *Cluster) next() (after *Cluster, stage Stage, refusal error) {
 	return nil, stage, refusal
 }
 
-// changeNode makes the stage for a node of c, and leaves c as that stage does.
+// changeNode plans the stage for one node, and updates c to the state after it.
 func (c *Cluster) changeNode(n *Node) (Stage, error) {
 	stage := Stage{Change: n.change(), Node: n.Name, Rescues: n.adds() && c.isRescued()}
 	if c.joinsAsClient(n) { // A later stage gives it the disk.
@@ -193,7 +193,8 @@ func (c *Cluster) changeNode(n *Node) (Stage, error) {
 	return stage, nil
 }
 
-// passThrough takes n through the states that a change gives it, and refuses if the cluster could not bear one of them.
+// passThrough simulates the states that a change takes n through, and refuses if any of them would cost quorum or the
+// last good copy.
 func (c *Cluster) passThrough(n *Node, stage Stage) error {
 	// Under a record, a newcomer counts only when it is a voter, and the good disks that were enough stay enough.
 	isHarmless := c.HasRecord && n.adds() || stage.Rescues
@@ -245,8 +246,8 @@ func (c *Cluster) takeSlots() error {
 	return nil
 }
 
-// converge returns the steps that make c true on the named nodes, in their order. In a rescue a disk that waits for
-// its resync must not raise the number of good disks that are needed, or I/O would wait for that resync.
+// converge returns the steps that put the state c into effect on the named nodes, in their order. In a rescue, a disk
+// that waits for its resync must not raise the number of good disks that are needed, or I/O would wait for that resync.
 func (c *Cluster) converge(order []string, isRescue bool) (steps []Step) {
 	skips := c.names(func(n *Node) bool { return n.Disk != "" && !n.Good && !n.keepsDisk() })
 	for _, action := range []Action{Configure, Adjust} {

@@ -5,7 +5,7 @@ type Change uint8
 
 // The changes.
 const (
-	Settle      Change = iota // All nodes agree on what is, without the unwanted nodes that are away.
+	Settle      Change = iota // All nodes agree on the configuration, without the unwanted nodes that are down.
 	RenewDisk                 // A new disk takes the place of one that is no good copy.
 	Join                      // A node is added, or is set up again after it has lost its file.
 	GainDisk                  // A node without a disk gets one.
@@ -16,12 +16,12 @@ const (
 	unchanged
 )
 
-// A Stage leads from one whole cluster to the next.
+// A Stage changes one node, and ends when all nodes are connected and in sync again.
 type Stage struct {
 	Change   Change
 	Node     string   // It is empty for Settle.
 	Dropped  []string // Settle removes these nodes.
-	Rescues  bool     // The stage adds to a cluster that is in need.
+	Rescues  bool     // The stage is part of a rescue; see the package comment.
 	AsClient bool     // The node joins without its disk.
 	Layout   Layout   // The configuration that Configure writes.
 	Steps    []Step
@@ -37,7 +37,7 @@ const (
 	Adjust                  // brings the resource up as the file has it
 	Retire                  // takes the resource down, and removes it from the node
 	Forget                  // frees the votes and bitmap slots of nodes that have left
-	Await                   // waits for a whole cluster
+	Await                   // waits until the nodes are connected and in sync
 	Resize                  // grows the volume
 )
 

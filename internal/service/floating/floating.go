@@ -1,4 +1,5 @@
-// Package floating puts the IP address of a service on an interface for a short time, and tells the neighbours.
+// Package floating manages the floating IP address of a service. It adds the address to an interface with a short
+// lifetime, and announces it by gratuitous ARP or neighbour advertisement.
 package floating
 
 import (
@@ -18,8 +19,8 @@ import (
 type Address struct {
 	prefix netip.Prefix
 	link   *net.Interface
-	// hasRoute says that the interface has another address in the same network. The route to that network must not
-	// get the lifetime of this address then.
+	// hasRoute is true if the interface has another address in the same network. The floating address must then not add
+	// a prefix route, or the route to that network would expire with it.
 	hasRoute bool
 }
 
@@ -55,7 +56,8 @@ func Find(prefix netip.Prefix, name string) (*Address, error) {
 	return a, nil
 }
 
-// list repeats a dump that a change has interrupted, which each renewal of an address may do.
+// list returns the addresses of all interfaces. It retries a netlink dump that was interrupted by a change, as the
+// renewal of any floating address can do.
 func list() (all []netlink.Addr, err error) {
 	for range 10 {
 		if all, err = netlink.AddrList(nil, netlink.FAMILY_ALL); !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -71,7 +73,7 @@ func prefixOf(a netlink.Addr) netip.Prefix {
 	return netip.PrefixFrom(ip.Unmap(), bits)
 }
 
-// isFloating tells an address that Hold has set from one of the node, also from one that DHCP has given a lifetime.
+// isFloating reports whether an address was set by Renew, as opposed to a permanent address or one from DHCP.
 func isFloating(a netlink.Addr) bool {
 	const longest = 5 // seconds
 	return a.Flags&unix.IFA_F_PERMANENT == 0 && a.PreferedLft == 0 && a.ValidLft <= longest
@@ -82,7 +84,7 @@ func (a *Address) Interface() string { return a.link.Name }
 
 // IsSet reports whether the interface has the address.
 func (a *Address) IsSet() bool {
-	all, _ := list() // In doubt it does not.
+	all, _ := list() // An error counts as "not set".
 	for _, other := range all {
 		if other.LinkIndex == a.link.Index && prefixOf(other) == a.prefix {
 			return true
@@ -97,8 +99,8 @@ func (a *Address) request() (netlink.Link, *netlink.Addr) {
 		&netlink.Addr{IPNet: &net.IPNet{IP: ip.AsSlice(), Mask: net.CIDRMask(a.prefix.Bits(), ip.BitLen())}}
 }
 
-// Renew sets the address, or renews it. The kernel removes it when the lifetime is over. The address is deprecated from
-// the start, so that the node's own connections do not choose it as their source.
+// Renew adds the address, or extends its lifetime. The kernel removes the address when the lifetime expires. The
+// address is deprecated from the start, so that the node's own connections do not choose it as their source.
 func (a *Address) Renew(lifetime time.Duration) error {
 	link, addr := a.request()
 	addr.ValidLft = int(lifetime / time.Second)
@@ -128,7 +130,7 @@ func (a *Address) Drop() error {
 // announceTimeout limits the wait for an interface whose queue is full.
 const announceTimeout = 100 * time.Millisecond
 
-// Announce has the neighbours replace what they remember of the address. An interface that is not Ethernet is left out.
+// Announce updates the neighbours' caches for the address. It does nothing on an interface that is not Ethernet.
 func (a *Address) Announce() (err error) {
 	switch {
 	case len(a.link.HardwareAddr) != 6:

@@ -21,16 +21,17 @@ func findAddresses(s *servicefile.Service) (all []*floating.Address, err error) 
 	return all, nil
 }
 
-// stillHasAddresses reports whether the addresses that an earlier promoter has set have not lapsed yet.
+// stillHasAddresses reports whether the addresses that the previous promoter has set have not expired yet.
 func stillHasAddresses(s *servicefile.Service) bool {
 	all, err := findAddresses(s)
 	return err == nil && !slices.ContainsFunc(all, func(a *floating.Address) bool { return !a.IsSet() })
 }
 
-// renewMargin is how old a decision may be when it reaches the kernel. The margin of the lease covers that much.
+// renewMargin is how old a decision may be when it reaches the kernel. The safety margin of the lease covers this
+// delay. An older decision gets a shorter lifetime.
 const renewMargin = 100 * time.Millisecond
 
-// updateAddresses carries out what a decision of the given time says about the addresses.
+// updateAddresses drops, renews and announces the floating addresses as d demands. d was made at decidedAt.
 func (p *promoter) updateAddresses(d *rules.Decision, decidedAt time.Duration) (err error) {
 	if d.DropAddress {
 		p.log.Info().Msg("giving the addresses up")

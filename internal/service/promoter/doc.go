@@ -1,19 +1,35 @@
-// Package promoter runs the service of one resource on the node that is Primary. Each node has a promoter, which
-// systemd starts as urbd-promoter@RESOURCE.service.
+// Package promoter is the failover manager of one resource: it promotes its node when no other is Primary, and runs the
+// resource's service there. Each node has a promoter, which systemd starts as urbd-promoter@RESOURCE.service.
 //
-//	daemon --tree.ConfirmPrimary--+                     +--> urbdsetup primary, secondary
-//	the service's file, a move ---+--> rules.Machine ---+--> systemd: start, stop
-//	watch: does the service work? +                     +--> the addresses, by package floating
+//	daemon --client.ConfirmPrimary--+                     +--> urbdsetup primary, secondary
+//	the service file, a move -------+--> rules.Machine ---+--> systemd: start, stop
+//	watch: does the service work? --+                     +--> the addresses, by package floating
 //
-// The loop in promoter.go never waits for the daemon's commands or for systemd, because it has to renew the addresses.
-// Jobs run beside it. While nothing happens the loop rests (idle.go), and the checks beside it wait for package changes.
+// The main loop never waits for a command of the daemon or for systemd, because it has to renew the addresses. Such
+// work runs as jobs on other goroutines. While nothing happens, the loop and the background checks sleep until package
+// changes wakes them.
 //
-// systemd starts, orders and watches the mounts and units, by the files of unitfiles.go. Those let a unit start only
-// while the promoter's permit exists, so neither a boot nor the upgrade of a package starts it on a Secondary. The permit
-// also tells the next promoter that the service is here. Package members finds the units that need such a file, and fence.go
-// keeps the files up to date. Package evict frees the volumes at a stop.
+// systemd starts, orders and supervises the mounts and units. Each unit has a fence: a drop-in that lets it start only
+// while the permit exists, which is a file in /run that the promoter creates. So neither a boot nor a package upgrade
+// starts the unit on a Secondary. The permit also tells a restarted promoter that the service is on this node.
 //
-// An address lives on the Primary's lease. The promoter has an idle Primary ask for the lease of a read, and gives the
-// address a lifetime in the kernel that ends before a successor takes it. Promoters agree on nothing with each other,
-// because the record decides who wins, and exclusive.go where there is none. They only tell whether they are ready, and the history (readiness.go).
+// A floating address depends on the Primary's lease. The promoter makes an idle Primary renew its read lease, and gives
+// the address a lifetime in the kernel that expires before a successor may take it.
+//
+// Promoters run no consensus among themselves. The record decides which node becomes Primary, and exclusive.go covers
+// resources without one. Promoters only exchange notes with their readiness and the service's history.
+//
+//	promoter.go     the main loop; idle.go lets it sleep
+//	resource.go     queries the daemon, and converts the answer for package rules
+//	exclusive.go    keeps the service on one node where there is no record
+//	jobs.go         promote, mount, unmount, demote; luks.go opens and closes LUKS
+//	units.go        starts, stops and kills the units; paused.go restarts those of a paused service
+//	systemd.go      starts and stops single units, and explains their failures
+//	addresses.go    renews and announces the addresses
+//	unitfiles.go    generates the mount units and drop-ins; fence.go keeps them up to date
+//	findmembers.go  reads systemd's units for package members
+//	watch.go        monitors a running service, with filesystem.go and check.go
+//	eviction.go     kills the users of the volumes when the role is lost, by package evict
+//	fitness.go      checks whether this node could run the service
+//	readiness.go    repeats that check, and sends the notes; history.go tracks the history
 package promoter

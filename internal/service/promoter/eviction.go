@@ -13,19 +13,21 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file ends all that holds the volumes of a node which loses its role, also outside of the service's units. A virtual
-// machine of libvirt is such a holder, and would otherwise run beside its successor.
+// This file kills every process that holds the volumes of a node which loses the Primary role, even outside the
+// service's units. A virtual machine of libvirt is such a holder, and would otherwise keep running beside its successor
+// on the new Primary.
 
 // inspectionTimeout is how long a forced demotion waits for the holders to be identified.
 const inspectionTimeout = 2 * time.Second
 
-// eviction is what the loop keeps for that.
+// eviction is the main loop's state for killing the holders.
 type eviction struct {
 	devices []control.Device // The volumes, as the daemon has shown them last.
 
-	// A daemon that meets its successor may demote by itself, which removes the block devices, and one that crashes loses its
-	// clients. The holders cannot be found afterwards, so they are identified ahead of time. Each function may be nil.
-	whileHealthy  func() *evict.Holders // It is renewed whenever usage changes.
+	// A daemon that connects to the new Primary may demote itself, which removes the block devices, and a daemon that
+	// crashes loses its NBD clients. The holders cannot be found afterwards, so they are identified ahead of time. Each
+	// function may be nil.
+	whileHealthy  func() *evict.Holders // Replaced whenever usage changes.
 	atQuorumLoss  func() *evict.Holders
 	usage         string // The phase, and what the daemon has said of the volumes' users.
 	hasLostDaemon bool   // The daemon has failed to answer since this node was last a healthy Primary.
@@ -53,7 +55,8 @@ func (p *promoter) inspection() func() *evict.Holders {
 	})
 }
 
-// trackHolders takes each answer of the daemon.
+// trackHolders is called with each answer of the daemon. It identifies the holders again when the use of the volumes
+// changes, and when quorum is lost.
 func (p *promoter) trackHolders(r *control.Resource, f *rules.Resource) {
 	e := &p.eviction
 	e.devices = r.Devices
@@ -78,12 +81,12 @@ func (p *promoter) trackHolders(r *control.Resource, f *rules.Resource) {
 	}
 }
 
-// killHolders works beside the loop. With force it also demotes, as soon as the holders are identified. The demotion
-// must not wait for their end, because it fails the I/O in which they may hang.
+// killHolders kills the holders in the background. With force it also demotes, as soon as the holders are identified.
+// The demotion must not wait for them to exit, because they may be blocked in I/O that only the demotion fails.
 func (p *promoter) killHolders(force bool) {
 	inspections := []func() *evict.Holders{p.inspection()}
 	for _, earlier := range []func() *evict.Holders{p.eviction.atQuorumLoss, p.eviction.whileHealthy} {
-		if earlier != nil && (!force || p.eviction.hasLostDaemon) { // Otherwise all holders are in sight, and a former client is spared.
+		if earlier != nil && (!force || p.eviction.hasLostDaemon) { // Otherwise the new inspection finds all holders, and a former client is spared.
 			inspections = append(inspections, earlier)
 		}
 	}

@@ -10,26 +10,28 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file keeps a service to one node also where the resource has no record. That is so after 'primary --force' until
+// This file keeps a service on one node when the resource has no record. That is the case after 'primary --force' until
 // all nodes are back, on a single node, and on the pair that a single node grows into.
 //
-//  1. Without a record no promoter takes over from a node that is lost. It promotes its own node only if each other disk
-//     is connected, or has been excused: it has left as Outdated, or an administrator has declared it gone.
-//  2. So a Primary without a record has no successor but one that an administrator makes. It runs the service for as long as
-//     it has quorum, and needs no lease for the addresses. It stops when it meets another Primary.
-//  3. A node that was forced may have the service although the others still have their record. They learn that when they meet
-//     it. So no promoter promotes beside a split brain, nor in the first seconds after a boot while a disk is not met yet.
+//  1. Without a record, no promoter takes over from a lost node. It promotes its own node only if every other disk is
+//     connected or is excluded from quorum: it has left as Outdated, or an administrator has declared it gone.
+//  2. So only an administrator can replace a Primary without a record. Such a Primary runs the service for as long as
+//     it has quorum, and needs no lease for the addresses. It stops the service when it connects to another Primary.
+//  3. A node that was promoted by force may run the service while the others still have their record. They find out
+//     when they connect to it. So no promoter promotes during a split brain, nor in the first seconds after a boot
+//     while a peer with a disk has not connected yet.
 
 func hasRecord(r *control.Resource) bool {
 	return !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !health.HasPromise(&d) })
 }
 
-// allowsOneWriter reports whether this node goes by a majority, or by the rule of a pair, or has no peer.
+// allowsOneWriter reports whether the quorum settings allow at most one writer: by a majority, by the rule for pairs,
+// or because there is no peer.
 func allowsOneWriter(r *control.Resource) bool {
 	return r.Opts.QuorumIsUnset() || r.Quorum() == genl.QuorumMajority || len(r.Connections) == 0
 }
 
-// wantsRecord reports whether all that this node knows of the options and the peers allows a record.
+// wantsRecord reports whether the options and the peers, as far as this node knows them, allow a record.
 func wantsRecord(r *control.Resource) bool {
 	standsInTheWay := func(c control.Connection) bool {
 		refuses := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return !p.Facts.WantsRecord })
@@ -39,7 +41,7 @@ func wantsRecord(r *control.Resource) bool {
 	return allowsOneWriter(r) && !r.Facts.LocalFlush && !slices.ContainsFunc(r.Connections, standsInTheWay)
 }
 
-// WhyIneligible says why a resource cannot have a service, and what to do. It returns "" if it can.
+// WhyIneligible returns why a resource cannot have a service, with advice, or "" if it can.
 func WhyIneligible(r *control.Resource) string {
 	if by := r.Facts.RemovedBy; by != "" {
 		return fmt.Sprintf("this node has been removed from %s, and %s may run the service. 'urbdadm health %[1]s' says what to do", r.Name, by)
@@ -68,25 +70,26 @@ func absentPeer(r *control.Resource, fits func(*control.Connection) bool) string
 	return ""
 }
 
-// rivalOf names the peer that has been Primary beside this node without a record (rule 2), or returns "".
+// rivalOf names the peer that has been Primary at the same time as this node, without a record (point 2 above), or
+// returns "".
 func rivalOf(r *control.Resource) string {
 	return absentPeer(r, func(c *control.Connection) bool { return !hasRecord(r) && c.Facts.Cause == state.CauseTwoPrimaries })
 }
 
-// needsNoLease reports whether this node is the Primary of rule 2. One without a disk is not, because it may learn later than
-// the disks that it has lost them.
+// needsNoLease reports whether this node is a Primary without a record (point 2 above). A diskless Primary does not
+// qualify, because it may notice a lost connection later than its peers do.
 func needsNoLease(r *control.Resource) bool {
 	return r.Info.Role == genl.RolePrimary && !hasRecord(r) && allowsOneWriter(r) && hasOwnDisks(r)
 }
 
-// hasUnmetDisk reports whether a peer with a disk has not been connected since the resource came up (rule 3).
+// hasUnmetDisk reports whether a peer with a disk has not been connected since the resource came up (point 3 above).
 func hasUnmetDisk(r *control.Resource) bool {
 	return absentPeer(r, func(c *control.Connection) bool {
 		return c.Facts.DisconnectedSince == 0 && slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Conf.Bitmap })
 	}) != ""
 }
 
-// mayRunElsewhere says why this node must not begin the service although the resource is fit for one, or returns "".
+// mayRunElsewhere returns why this node must not start the service because another node may be running it, or "".
 func mayRunElsewhere(r *control.Resource) string {
 	diverged := absentPeer(r, func(c *control.Connection) bool { return health.InSplitBrain(r, c) })
 	isUnaccounted := func(d control.Device) bool { return !d.Facts.AbsentDisksAreExcluded }

@@ -23,7 +23,7 @@ import (
 
 func permitPath(resource string) string { return servicefile.RunPath(resource, "permit") }
 
-// leavingPath is the name that the permit has from the beginning of a stop until its end.
+// leavingPath is the name to which the permit is renamed for the duration of a stop.
 func leavingPath(resource string) string { return servicefile.RunPath(resource, "leaving") }
 
 func exists(path string) bool {
@@ -45,7 +45,7 @@ func givePermit(resource string) error {
 	})
 }
 
-// withdrawPermit comes before the stop of the units, so that nothing can start them again.
+// withdrawPermit renames the permit. It is called before the units are stopped, so that nothing can start them again.
 func withdrawPermit(resource string) error {
 	if err := os.Rename(permitPath(resource), leavingPath(resource)); !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -53,7 +53,8 @@ func withdrawPermit(resource string) error {
 	return nil
 }
 
-// withFenceLock keeps the promoter's round over the fences apart from a start of the service, and from 'urbdadm service'.
+// withFenceLock calls do under a file lock. The lock serializes the promoter's update of the fences with a start of the
+// service, and with 'urbdadm service'.
 func withFenceLock(resource string, do func() error) error {
 	if err := os.MkdirAll(servicefile.RunPath(resource, ""), 0o755); err != nil {
 		return err
@@ -79,10 +80,12 @@ func Fence(ctx context.Context, resource string, s *servicefile.Service) (set me
 	return set, withFenceLock(resource, func() error { return writeUnitFiles(resource, unitFiles(resource, s, set.Members)) })
 }
 
-// fencePeriod is how soon a unit is noticed that a package or an administrator has tied to the service.
+// fencePeriod is the minimum interval between updates of the fences. It bounds how late a unit is fenced that a package
+// or an administrator has added to the service.
 const fencePeriod = 5 * time.Second
 
-// keepFences renews the fences after each change on the node, until ctx ends. It sends what it cannot see to after each round.
+// keepFences updates the fences after each change on the node, until ctx ends. After each round it sends the problems
+// that it could not fix to the main loop.
 func keepFences(ctx context.Context, resource string, events *changes.Listener, log zerolog.Logger, unitProblems chan<- string) {
 	for {
 		files, unlisted := memberFiles(ctx)
@@ -136,7 +139,7 @@ func renewFences(ctx context.Context, resource string, log zerolog.Logger) (unit
 	})
 }
 
-// Alive returns the members that have not ended, and such instances of those that are templates.
+// Alive returns the members that have not ended, including the instances of members that are templates.
 func Alive(ctx context.Context, set *members.Set) (names []string, err error) {
 	states, err := statesOfMembers(ctx, set)
 	for _, u := range states {

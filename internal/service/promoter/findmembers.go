@@ -56,8 +56,9 @@ func unitFolders(ctx context.Context, conn *systemd.Conn) (dirs []string, err er
 	return dirs, err
 }
 
-// memberFiles returns all files on which a Survey and the fences may depend, as changes.Listener.Follow takes them.
-// systemd reads the file of a unit that it has not loaded yet without any reload.
+// memberFiles returns all files on which FindMembers and the fences may depend, in the form that
+// changes.Listener.Follow takes. They must be watched because systemd reads the file of a unit that it has not loaded
+// yet without any reload.
 func memberFiles(ctx context.Context) (paths []string, err error) {
 	var dirs []string
 	err = systemd.Ask(ctx, func(ctx context.Context, conn *systemd.Conn) (err error) {

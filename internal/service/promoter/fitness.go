@@ -21,20 +21,20 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file says whether a node could run a service. "urbdadm service" and "urbdadm move" ask that before they act, and
-// each promoter asks it after each change on its node. So a check that reads a file names it in Fitness.files, and a check
-// whose answer can change without any event goes through Fitness.poll.
+// This file checks whether a node could run a service. "urbdadm service" and "urbdadm move" run the checks before they
+// act, and each promoter repeats them after each change on its node. So a check that reads a file must add it to
+// Fitness.files, and a check whose result can change without any event must go through Fitness.poll.
 
-// Fitness is the result of a look at a node.
+// Fitness is the result of CheckNode.
 type Fitness struct {
-	Refusals []string // What speaks against the service here. Each says what to do.
-	// BlocksStart says that a start would certainly fail, or do harm. Otherwise the promoter still tries, because a
-	// service that might run is better than none.
+	Refusals []string // The failed checks, each with advice.
+	// BlocksStart is true if a start would certainly fail or do harm. Otherwise the promoter tries despite Refusals,
+	// because a service that might run is better than none.
 	BlocksStart bool
-	Remarks     []string // What the plan of a set-up tells.
+	Remarks     []string // Lines for the plan of "urbdadm service".
 
 	files      []string    // The result depends on these, as changes.Listener.Follow takes them.
-	hasChanged func() bool // It repeats the checks that no event announces, and is nil if there are none.
+	hasChanged func() bool // Repeats the checks that have no event. It is nil if there are none.
 }
 
 // poll runs a check whose answer can change without an event, and keeps it for hasChanged.
@@ -70,8 +70,8 @@ func (f *Fitness) remark(format string, args ...any) {
 	f.Remarks = append(f.Remarks, fmt.Sprintf(format, args...))
 }
 
-// CheckNode looks whether this node could run a service. hasService says that it is here now, so that its mounts are its
-// own. The error says that systemd has not answered.
+// CheckNode checks whether this node could run a service. hasService is true if the service is on this node now, so
+// that its mounts are not foreign. An error means that systemd has not answered.
 func CheckNode(ctx context.Context, r *control.Resource, s *servicefile.Service, hasService bool) (f Fitness, _ error) {
 	own, err := systemd.States(ctx, Unit(r.Name))
 	if err != nil {
@@ -160,7 +160,7 @@ func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m service
 	case isInFstab(m.Dir): // The service's own mount unit hides such an entry from systemd.
 		f.refuse("%s is in /etc/fstab. Remove that entry, and run 'systemctl daemon-reload'", m.Dir)
 	}
-	if isMounted { // A look at the folder would be one at the volume, and could hang or keep it busy.
+	if isMounted { // Reading the folder would access the volume, and could hang or keep it busy.
 		return nil
 	}
 	f.files = append(f.files, m.Dir)
@@ -246,7 +246,7 @@ func (f *Fitness) checkUnit(ctx context.Context, s *servicefile.Service, name st
 	return err
 }
 
-// checkProgram finds a unit that has outlived its package, as one in /etc does.
+// checkProgram checks that a unit's programs and user exist. A unit file in /etc outlives the removal of its package.
 func (f *Fitness) checkProgram(ctx context.Context, s *servicefile.Service, name string, unit map[string]any) {
 	commands, _ := unit["ExecStart"].([][]any)
 	binds, _ := unit["BindPaths"].([][]any)
@@ -263,7 +263,8 @@ func (f *Fitness) checkProgram(ctx context.Context, s *servicefile.Service, name
 	}
 }
 
-// isOfAPackage reports whether a program has to be there also while the service is not.
+// isOfAPackage reports whether a program is installed on the node itself, and so must exist even while the volumes are
+// not mounted.
 func isOfAPackage(path string, s *servicefile.Service) bool {
 	isBelow := func(dir string) bool { return strings.HasPrefix(path, dir+"/") }
 	return slices.ContainsFunc([]string{"/usr", "/bin", "/sbin", "/lib", "/opt"}, isBelow) &&

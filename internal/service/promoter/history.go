@@ -9,15 +9,15 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// A historyTracker keeps the history of the service as this node knows it. It does no I/O.
+// A historyTracker maintains the history of the service as this node knows it. It does no I/O.
 type historyTracker struct {
 	node    string
 	history servicefile.History
-	current *servicefile.Tenure // The present stay on this node, or nil.
+	current *servicefile.Tenure // The current tenure on this node, or nil.
 }
 
-// resumeHistory goes on with a stored history. hasService says that this node's last promoter has left the service
-// running. Otherwise a stay of this node that has no end was ended by a crash.
+// resumeHistory returns a tracker for a stored history. hasService is true if the previous promoter has left the
+// service running on this node. Any other open tenure of this node was ended by a crash.
 func resumeHistory(node string, h servicefile.History, hasService bool, now time.Time) historyTracker {
 	c := historyTracker{node: node, history: h}
 	for i, s := range h {
@@ -32,7 +32,7 @@ func resumeHistory(node string, h servicefile.History, hasService bool, now time
 	return c
 }
 
-// mergePeers adds what the promoters of the connected peers know.
+// mergePeers merges the tenures from the notes of the connected peers.
 func (c *historyTracker) mergePeers(r *control.Resource) {
 	for i := range r.Connections {
 		if note := servicefile.ParseNote(r.Connections[i].Facts.ServiceNote); note != nil {
@@ -43,7 +43,7 @@ func (c *historyTracker) mergePeers(r *control.Resource) {
 	}
 }
 
-// markActive notes that this node has the service. r is nil while the daemon does not answer.
+// markActive records that this node has the service. r is nil while the daemon does not answer.
 func (c *historyTracker) markActive(r *control.Resource, now time.Time) {
 	if c.current == nil {
 		c.current = &servicefile.Tenure{Node: c.node, Began: now.Unix()}
@@ -55,7 +55,7 @@ func (c *historyTracker) markActive(r *control.Resource, now time.Time) {
 	if r == nil || !isOnlyPrimary(r) {
 		return
 	}
-	// A node that was away may begin before it has heard of all earlier stays.
+	// A node that was down may start the service before it has received all earlier tenures.
 	c.history = c.history.Append(*c.current)
 	for _, s := range c.history[:len(c.history)-1] {
 		if s.Ended == 0 {
@@ -64,7 +64,7 @@ func (c *historyTracker) markActive(r *control.Resource, now time.Time) {
 	}
 }
 
-// markStopped notes that this node does not have the service any more.
+// markStopped records the end of this node's tenure.
 func (c *historyTracker) markStopped(why string, now time.Time) {
 	if c.current != nil {
 		c.history, c.current = c.history.End(*c.current, now.Unix(), why, false), nil
@@ -77,7 +77,8 @@ func isOnlyPrimary(r *control.Resource) bool {
 	})
 }
 
-// whyGone is what a successor knows of the end of a stay. The node's own account replaces it, if that comes.
+// whyGone returns the reason that a successor infers for the end of a tenure. The node's own reason replaces it if that
+// arrives later.
 func whyGone(r *control.Resource, node string) string {
 	if slices.ContainsFunc(r.Connections, func(c control.Connection) bool { return c.Net.Name == node && c.Info.State == genl.Connected }) {
 		return "the node was not Primary any more, and has given no reason"

@@ -13,14 +13,15 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file lets the loop sleep while the rules allow a rest, and wakes it when one of their facts may have changed.
+// This file lets the main loop sleep while package rules allows it, and wakes the loop when one of the rules' inputs
+// may have changed.
 
-// settleTime is how long the loop goes on looking after an event of the daemon, or a change of its own phase. Some facts
-// follow their event by an exchange between the nodes.
+// settleTime is how long the loop keeps polling after an event of the daemon, or a change of its own phase. Some facts
+// change only after the event has caused an exchange between the nodes.
 const settleTime = 2 * time.Second
 
-// listenToDaemon calls stir whenever the daemon's view of a resource may have changed, and all the time while that
-// cannot be known.
+// listenToDaemon calls wake whenever the daemon's state of a resource may have changed, and periodically while no
+// events can be received.
 func listenToDaemon(ctx context.Context, resource string, wake func()) {
 	for ; ctx.Err() == nil; _ = pause.For(ctx, period) {
 		receiveEvents(ctx, resource, wake)
@@ -28,7 +29,8 @@ func listenToDaemon(ctx context.Context, resource string, wake func()) {
 	}
 }
 
-// receiveEvents returns when the daemon has ended or fails. The loop's own look reports why.
+// receiveEvents calls wake for each of the daemon's events about the resource. It returns when the daemon exits or
+// fails, which the loop's own query then reports.
 func receiveEvents(ctx context.Context, resource string, wake func()) {
 	daemon, err := netlink.Dial()
 	if err != nil {
@@ -55,7 +57,7 @@ func receiveEvents(ctx context.Context, resource string, wake func()) {
 	}
 }
 
-// wake says that the daemon has news. Any goroutine may call it.
+// wake records that the state may have changed, and wakes the loop. Any goroutine may call it.
 func (p *promoter) wake() {
 	p.wokenAt.Store(int64(servicefile.Now()))
 	p.events.Wake()
@@ -65,7 +67,7 @@ func (p *promoter) isSettled() bool {
 	return servicefile.Now()-time.Duration(p.wokenAt.Load()) >= settleTime
 }
 
-// followOwnFiles has the loop woken by the files that it reads itself. keepFences follows those of systemd.
+// followOwnFiles watches the files that the loop itself reads. keepFences watches those of systemd.
 func (p *promoter) followOwnFiles() {
 	p.events.Follow(append(withTarget(servicefile.Path(p.resource)), servicefile.MovePath(p.resource))...)
 }
@@ -78,14 +80,14 @@ func withTarget(path string) []string {
 	return []string{path}
 }
 
-// isHeartbeatDue reports whether a sign of life is due, if the last one was given at some time. The promoters of a node give
+// isHeartbeatDue reports whether a heartbeat is due, given the time of the last one. All promoters of a node send
 // theirs at the same instants, which lets the daemon sleep in between.
 func isHeartbeatDue(last, now time.Duration) bool {
 	return now/servicefile.StatusPeriod != last/servicefile.StatusPeriod
 }
 
-// pauseAfter returns when the loop runs next, unless an event comes first. The last step began at steppedAt, and has
-// allowed a rest.
+// pauseAfter returns how long the loop sleeps, unless an event comes first. The last step began at steppedAt, and
+// returned the idle time.
 func pauseAfter(steppedAt, idle time.Duration) time.Duration {
 	now := servicefile.Now()
 	if idle == 0 {
@@ -94,7 +96,7 @@ func pauseAfter(steppedAt, idle time.Duration) time.Duration {
 	return min(idle-(now-steppedAt), servicefile.StatusPeriod-now%servicefile.StatusPeriod)
 }
 
-// sleep waits until the next step is due. In a rest without end it gives the signs of life, and looks at nothing.
+// sleep waits until the next step is due. While idle for rules.Forever, it only refreshes the status file and the note.
 func (p *promoter) sleep(steppedAt, idle time.Duration, restarts <-chan bool) (isRestart bool) {
 	woken := p.events.Woken()
 	if idle == 0 {
@@ -110,7 +112,7 @@ func (p *promoter) sleep(steppedAt, idle time.Duration, restarts <-chan bool) (i
 			}
 		case <-woken:
 			p.followOwnFiles()
-			if servicefile.Now() < steppedAt+period { // Events make the steps no more frequent than they are without a rest.
+			if servicefile.Now() < steppedAt+period { // Events must not cause more than one step per period.
 				woken, idle = nil, 0
 				continue
 			}

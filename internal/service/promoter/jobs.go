@@ -19,7 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// worker does the jobs. It has copies of what it needs, because it runs beside the loop.
+// A worker runs one job. It has copies of its inputs, because it runs concurrently with the main loop.
 type worker struct {
 	resource string
 	setup    string // The path of urbdsetup.
@@ -50,7 +50,7 @@ func (w worker) do(ctx context.Context, job rules.Job) error {
 func Device(d *control.Device) string { return fmt.Sprint("/dev/drbd", d.Minor) }
 
 func (w worker) mount(ctx context.Context) error {
-	if !IsHere(w.resource) { // A mapping from an earlier time may lie on a device that is gone.
+	if !IsHere(w.resource) { // A stale LUKS mapping may refer to a device that is gone.
 		if err := w.lock(ctx); err != nil {
 			return err
 		}
@@ -101,7 +101,8 @@ func (w worker) unmount(ctx context.Context) (err error) {
 	return stop(ctx, units)
 }
 
-// demote also closes the mappings, so that one which stays busy leads to a forced demotion as any open volume does.
+// demote closes the LUKS mappings and demotes the node. Closing them is part of this job so that a busy mapping leads
+// to a forced demotion, like any open volume.
 func (w worker) demote(ctx context.Context) error {
 	if err := w.lock(ctx); err != nil {
 		return err

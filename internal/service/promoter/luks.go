@@ -68,7 +68,7 @@ func GoodDisk(d *control.Device) string {
 	return d.Disk.BackingDev
 }
 
-// checkKey looks whether this node could open the LUKS of a mount.
+// checkKey checks whether this node could open the LUKS volume of a mount.
 func (f *Fitness) checkKey(ctx context.Context, resource string, m servicefile.Mount, d *control.Device) {
 	_, missing := exec.LookPath(cryptsetup)
 	info, err := os.Stat(m.KeyFile)
@@ -90,22 +90,22 @@ func (f *Fitness) checkKey(ctx context.Context, resource string, m servicefile.M
 	}
 }
 
-// A keyTest is one version of a key file, and one version of the header on the disk for which it is meant.
+// A keyTest identifies a test of one version of a key file against one version of a LUKS header.
 type keyTest struct {
 	file, disk    string
 	changed, size int64
 	header        [sha256.Size]byte
 }
 
-// headerDigest changes whenever a key is added to a volume or removed from it. The first block has the key slots of LUKS1,
-// and the checksum of the whole header of LUKS2. If it cannot be read, the trial says why.
+// headerDigest changes whenever a key is added to a volume or removed from it. The first block has the key slots of
+// LUKS1, and the checksum of the whole header of LUKS2. If it cannot be read, the test of the key reports why.
 func headerDigest(disk string) (digest [sha256.Size]byte) {
 	f, err := os.Open(disk)
 	if err != nil {
 		return digest
 	}
 	defer f.Close()
-	// The daemon writes past the page cache, so nothing shall stay there. Both calls are only advice.
+	// The daemon's writes bypass the page cache, so no stale page may stay there. Both calls are only advisory.
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM)
 	defer func() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }()
 	block := make([]byte, 4096)
@@ -115,13 +115,13 @@ func headerDigest(disk string) (digest [sha256.Size]byte) {
 	return sha256.Sum256(block)
 }
 
-// keyTests has a func() error for each keyTest. A trial may take seconds and a GiB of memory, so its result is kept.
+// keyTests caches a func() error for each keyTest. A test may take seconds and a GiB of memory.
 var keyTests sync.Map
 
-// failedKeyTestTTL is how soon a trial is repeated that may have failed by chance, as for lack of memory.
+// failedKeyTestTTL is how long a failed test is cached. The failure may be transient, such as a lack of memory.
 const failedKeyTestTTL = time.Minute
 
-// tryKey reads the header on the lower disk, because a Secondary's volume cannot be opened.
+// tryKey tests a key against the header on the lower disk, because a Secondary's volume cannot be opened.
 func tryKey(ctx context.Context, t keyTest) error {
 	result, _ := keyTests.LoadOrStore(t, sync.OnceValue(func() error {
 		err := testKey(ctx, t.file, t.disk)
@@ -157,7 +157,7 @@ func keyAdvice(ctx context.Context, t keyTest) string {
 
 var keyFile stored.Kind
 
-// opens hands cryptsetup a key that is only in memory.
+// opens reports whether a key opens the disk. It passes the key to cryptsetup in a memfd.
 func opens(ctx context.Context, key []byte, disk string) bool {
 	fd, err := unix.MemfdCreate("key", unix.MFD_CLOEXEC)
 	if err != nil {

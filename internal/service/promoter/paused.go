@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file lets a command bring the units of a paused service back as they were. The promoter starts no unit in a pause.
+// This file lets a command restore the units of a paused service to their earlier state. The promoter starts no unit
+// during a pause.
 
 func storedMembers(ctx context.Context, resource string) (members.Set, error) {
 	s, err := servicefile.Read(resource)
@@ -37,7 +38,8 @@ func ActiveUnits(ctx context.Context, resource string) (active []string, err err
 	return active, err
 }
 
-// StartMembers starts some members of a resource's service in the order of the service, and checks that they stay.
+// StartMembers starts some members of a resource's service in the order of the service, and checks that they keep
+// running.
 func StartMembers(ctx context.Context, resource string, names []string) error {
 	set, err := storedMembers(ctx, resource)
 	if err != nil {

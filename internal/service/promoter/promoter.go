@@ -21,7 +21,7 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// period is the pause between two steps, unless the promoter rests. It has to be well below half a lease.
+// period is the interval between two steps, unless the promoter is idle. It has to be well below half a lease.
 const period = 150 * time.Millisecond
 
 type promoter struct {
@@ -33,29 +33,30 @@ type promoter struct {
 	machine    rules.Machine
 	daemon     daemon
 	readiness  *readiness
-	addresses  []*floating.Address // They are known while this node has them.
+	addresses  []*floating.Address // Set while this node has the addresses.
 	eviction   eviction
 	isQuitting bool
 
 	node         *changes.Watcher
-	events       *changes.Listener // It wakes the loop.
-	wokenAt      atomic.Int64      // When the daemon has last had news, as a time.Duration.
-	unitProblems chan string       // The results of the rounds over the fences.
+	events       *changes.Listener // Wakes the loop.
+	wokenAt      atomic.Int64      // The time of the last call of wake, as a time.Duration.
+	unitProblems chan string       // The results of keepFences.
 
 	done      chan error // It is nil while no job is under way.
 	cancelJob context.CancelFunc
 	lastError string
 
 	watch       *watch // It is nil unless the service runs.
-	isInherited bool   // An earlier promoter has started the service that runs.
-	unfenced    string // The doubts of the last round over the fences.
+	isInherited bool   // The running service was started by the previous promoter.
+	unfenced    string // The problems that keepFences has reported last.
 
 	status servicefile.Status // As it was last written.
 	phase  rules.Phase        // As it was last logged.
 }
 
-// Run is the promoter of a resource. setup is the path of urbdsetup. When quit ends, Run hands the service on and
-// returns. If systemd only restarts the promoter, it returns at once, and the next promoter takes the service over.
+// Run is the promoter of a resource. setup is the path of urbdsetup. When quit ends, Run stops the service, demotes the
+// node and returns. If systemd is only restarting the promoter, Run returns at once, and the next promoter adopts the
+// running service.
 func Run(quit context.Context, resource, setup string, log zerolog.Logger) error {
 	s, err := servicefile.Read(resource)
 	if s == nil && err == nil {
@@ -97,7 +98,7 @@ func Run(quit context.Context, resource, setup string, log zerolog.Logger) error
 	}
 }
 
-// lockResource keeps a second promoter of the same resource away.
+// lockResource takes the file lock that allows only one promoter per resource.
 func lockResource(resource string) (*os.File, error) {
 	if err := os.MkdirAll(servicefile.RunPath(resource, ""), 0o755); err != nil {
 		return nil, err
@@ -110,7 +111,7 @@ func lockResource(resource string) (*os.File, error) {
 	return f, err
 }
 
-// resume goes on where the last promoter of this boot has ended.
+// resume restores the state that the previous promoter has left since this boot.
 func (p *promoter) resume() {
 	last := servicefile.ReadStatus(p.resource)
 	if last == nil {
@@ -137,7 +138,8 @@ func (p *promoter) resume() {
 	}
 }
 
-// step returns how long the promoter may rest.
+// step gathers the facts, runs the state machine once, and carries out its decision. It returns how long the promoter
+// may idle.
 func (p *promoter) step() time.Duration {
 	p.readService()
 	move := servicefile.ReadMove(p.resource)
@@ -160,10 +162,10 @@ func (p *promoter) step() time.Duration {
 	} else {
 		p.eviction.hasLostDaemon = true
 	}
-	if move.Maintenance() != "" && !move.Here { // Earlier failures say nothing of the data that come.
+	if move.Maintenance() != "" && !move.Here { // The maintenance replaces the data, so earlier failures no longer count.
 		p.machine.ForgetFailures()
 	}
-	f.IsSettled = p.isSettled() && move == nil && p.fileErr == nil // A move ends by itself, and so may an error.
+	f.IsSettled = p.isSettled() && move == nil && p.fileErr == nil // A move expires without an event, and an error may go away without one.
 	f.Now = servicefile.Now()
 	d := p.machine.Step(&f)
 	if err := p.updateAddresses(&d, f.Now); err != nil {
@@ -184,7 +186,8 @@ func (p *promoter) step() time.Duration {
 	return d.Idle
 }
 
-// readService takes up changes of the service's file. While the service is here its parts stay those that were started.
+// readService rereads the service file. While the service is on this node, changed mounts, addresses and units are
+// ignored, so that a stop undoes exactly what was started.
 func (p *promoter) readService() {
 	s, err := servicefile.Read(p.resource)
 	p.fileErr = err
@@ -213,7 +216,7 @@ func (p *promoter) intent(move *servicefile.Move) rules.Intent {
 	return rules.Leave
 }
 
-// blocker says why this node would not start the service, or returns "". err is that of the look at the resource.
+// blocker returns why this node would not start the service, or "". err is the error from querying the daemon.
 func (p *promoter) blocker(r *control.Resource, err error) string {
 	switch {
 	case err != nil:
@@ -266,9 +269,10 @@ func (p *promoter) finish(err error) {
 	p.machine.Done(servicefile.Now(), err)
 }
 
-// updateWatch has the service watched for as long as it runs.
+// updateWatch starts or stops the watch, so that there is one exactly while the service runs.
 func (p *promoter) updateWatch() {
-	// The units of a paused service may be stopped and started. What was seen of them then must not count after the pause.
+	// The administrator may stop and start the units of a paused service. That must not count as a failure after the
+	// pause.
 	isRunning := p.machine.Phase == rules.Running && p.service.Mode != servicefile.Paused
 	if p.watch != nil && (!isRunning || p.watch.service.CheckCommand != p.service.CheckCommand) {
 		p.watch.stop()
@@ -290,7 +294,7 @@ func (p *promoter) report(blocker string) {
 	switch {
 	case m.Phase == rules.Standby:
 		s.Phase = servicefile.Standby
-	case m.Phase == rules.Launching && p.service.Mode == servicefile.Paused && p.done == nil: // The units are the administrator's.
+	case m.Phase == rules.Launching && p.service.Mode == servicefile.Paused && p.done == nil: // During a pause the administrator controls the units.
 		s.Phase = servicefile.Running
 	case m.Phase < rules.Running, m.AwaitsRetry(), m.Phase == rules.Running && p.watch.awaitsCheck():
 		s.Phase = servicefile.Starting

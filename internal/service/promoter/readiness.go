@@ -21,16 +21,17 @@ import (
 
 const (
 	checkPeriod = 2 * time.Second // How often a promoter repeats CheckNode while its node changes.
-	notePeriod  = time.Second     // How often it repeats its note while the daemon has news, such as a new connection.
+	notePeriod  = time.Second     // How often it resends its note after an event, such as a new connection.
 	// firstCheckTimeout is how long a start waits for the result of the first check.
 	firstCheckTimeout = 5 * time.Second
-	// closeTimeout is how long a promoter that ends waits for its history to be stored, and for its last note.
+	// closeTimeout is how long an exiting promoter waits for its history to be stored, and for its last note to be
+	// sent.
 	closeTimeout   = 2 * time.Second
 	tenuresPerNote = 10
 )
 
-// readiness is what a promoter knows and tells beside its work: whether its node could run the service, and the service's
-// history. All of its I/O is done beside the loop.
+// readiness tracks whether this node could run the service, and the service's history, and sends both to the peers in
+// notes. All of its I/O runs outside the main loop.
 type readiness struct {
 	since   time.Duration
 	fitness *Fitness // It is nil until the first check has ended.
@@ -48,21 +49,22 @@ type readiness struct {
 	workers sync.WaitGroup
 }
 
-// A checkInput is what the loop has last seen of the things that CheckNode needs.
+// A checkInput is the main loop's latest copy of the arguments for CheckNode.
 type checkInput struct {
 	resource *control.Resource // It is nil while the daemon does not answer.
 	service  *servicefile.Service
 	phase    rules.Phase
-	phaseSeq int // It counts the changes of the phase.
+	phaseSeq int // Counts the changes of the phase.
 }
 
-// A checkResult is the result of a check that began in some turn.
+// A checkResult is the result of CheckNode, with the phaseSeq at which the check began.
 type checkResult struct {
 	fitness  *Fitness
 	phaseSeq int
 }
 
-// newReadiness calls stir when the daemon has not taken a note.
+// newReadiness starts the goroutines that store the history and send the notes. They call wake when the daemon has not
+// accepted a note.
 func newReadiness(resource string, hasService bool, events *changes.Listener, wake func(), log zerolog.Logger) *readiness {
 	h, err := servicefile.ReadHistory(resource)
 	if err != nil {
@@ -83,7 +85,7 @@ func newReadiness(resource string, hasService bool, events *changes.Listener, wa
 		var d daemon
 		defer d.hangUp()
 		for note := range s.toSend {
-			if d.sendNote(resource, note) != nil { // The peers count on this node no longer, and are right.
+			if d.sendNote(resource, note) != nil { // Without the note, the peers rightly consider this node not ready.
 				wake()
 			}
 		}
@@ -91,7 +93,7 @@ func newReadiness(resource string, hasService bool, events *changes.Listener, wa
 	return s
 }
 
-// sendNote has a note sent to the peers.
+// sendNote queues a note for the peers.
 func (s *readiness) sendNote(note string) {
 	s.note, s.notedAt = note, servicefile.Now()
 	replace(s.toSend, note)
@@ -106,7 +108,7 @@ func replace[T any](to chan T, value T) {
 	to <- value
 }
 
-// close lets the workers finish.
+// close waits up to closeTimeout for the background goroutines to finish.
 func (s *readiness) close() {
 	close(s.toStore)
 	close(s.toSend)
@@ -118,7 +120,7 @@ func (s *readiness) close() {
 	}
 }
 
-// setInput gives keepChecking what the loop has seen. r may be nil. mayDiffer says that r may not be as it was.
+// setInput passes the loop's latest state to keepChecking. r may be nil. mayDiffer is true if r may have changed.
 func (s *readiness) setInput(r *control.Resource, service *servicefile.Service, phase rules.Phase, mayDiffer bool) {
 	last := s.toCheck.Load()
 	next := &checkInput{r, service, phase, last.phaseSeq}
@@ -156,14 +158,15 @@ func (s *readiness) keepChecking(ctx context.Context) {
 	}
 }
 
-// setResult drops the result of a check during which the phase has changed, because a mount may have been taken for a foreign one.
+// setResult stores the result of a check. It drops the result if the phase has changed during the check, because the
+// service's own mount may then have been mistaken for a foreign one.
 func (s *readiness) setResult(v checkResult) {
 	if v.phaseSeq == s.toCheck.Load().phaseSeq {
 		s.fitness = v.fitness
 	}
 }
 
-// blocksStart reports whether the promoter must not try to get the service.
+// blocksStart reports whether the promoter must not try to start the service.
 func (s *readiness) blocksStart() bool {
 	if s.fitness == nil {
 		return servicefile.Now()-s.since < firstCheckTimeout
@@ -178,13 +181,14 @@ func (s *readiness) failedChecks() string {
 	return strings.Join(s.fitness.Refusals, "; ")
 }
 
-// updateReadiness brings the history up to date, stores it, and tells the peers of it and of this node. r may be nil.
+// updateReadiness updates and stores the history, and sends the peers a note with the history and this node's
+// readiness. r may be nil.
 func (p *promoter) updateReadiness(r *control.Resource, blocker string) {
 	s, m := p.readiness, &p.machine
 	if r != nil {
 		s.tracker.mergePeers(r)
 	}
-	if m.Phase > rules.Standby && m.Phase < rules.Halting || m.FailsEverywhere() { // The tries in one place are one stay.
+	if m.Phase > rules.Standby && m.Phase < rules.Halting || m.FailsEverywhere() { // Retries on the same node count as one tenure.
 		s.tracker.markActive(r, time.Now())
 	} else if s.tracker.current != nil {
 		s.tracker.markStopped(p.whyLeft(), time.Now())

@@ -15,13 +15,13 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// daemonTimeout is how long the loop waits for the daemon. The addresses have lapsed by then.
+// daemonTimeout is how long the loop waits for the daemon. The addresses have expired by then.
 const daemonTimeout = 2 * time.Second
 
-// daemon is the promoter's way to the daemon. It outlasts upgrades and crashes.
+// daemon is the promoter's connection to the daemon. It reconnects after an upgrade or a crash.
 type daemon struct{ client *netlink.Client }
 
-// ask puts one question to the daemon, and waits at most daemonTimeout for the answer.
+// ask sends one request to the daemon, and waits at most daemonTimeout for the answer.
 func (d *daemon) ask(question func(*netlink.Client) error) (err error) {
 	if d.client == nil {
 		if d.client, err = netlink.Dial(); err != nil {
@@ -53,7 +53,8 @@ func (d *daemon) sendNote(resource, note string) error {
 	})
 }
 
-// load returns the resource as it is now. The error says why it cannot be used.
+// load returns the current state of the resource, and has a Primary renew its lease. The error says why the resource
+// cannot be used.
 func (d *daemon) load(name string) (*control.Resource, error) {
 	var t *client.Tree
 	err := d.ask(func(c *netlink.Client) (err error) {
@@ -103,7 +104,8 @@ func HasGoodDisks(r *control.Resource) bool {
 	return !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.DiskState != genl.UpToDate })
 }
 
-// resourceFacts condenses a resource for the rules. askedAt is a time before the daemon was asked.
+// resourceFacts converts the daemon's state of a resource into the input of package rules. askedAt is a time before the
+// daemon was asked.
 func resourceFacts(r *control.Resource, askedAt time.Duration) *rules.Resource {
 	f := &rules.Resource{IsPrimary: r.Info.Role == genl.RolePrimary || isReplaced(r), IsReplaced: isReplaced(r), HasQuorum: true, ConfirmedAt: askedAt,
 		MayPromote: client.PromotionOf(r).May, HasDisk: HasGoodDisks(r), HasRival: rivalOf(r) != "", HasUnmetDisk: hasUnmetDisk(r)}

@@ -11,13 +11,14 @@ import (
 	"github.com/urbd/urbd/internal/proc/systemd"
 )
 
-// HasEnded reports whether a unit is down and stays so. One that systemd or an administrator restarts has not ended.
+// HasEnded reports whether a unit is down, with no job queued. A unit that systemd or an administrator is restarting
+// has not ended.
 func HasEnded(u systemd.State) bool {
 	return (u.ActiveState == "inactive" || u.ActiveState == "failed") && u.JobId == 0
 }
 
 // firstEnded explains why the first of some units has ended. It returns "" if none has. A second line of the
-// explanation has the last words of the unit. isInactive is true if the unit is merely inactive, and has not failed.
+// explanation has the unit's last log output. isInactive is true if the unit is merely inactive, and has not failed.
 func firstEnded(ctx context.Context, units []string) (why string, isInactive bool) {
 	states, _ := systemd.States(ctx, units...) // While systemd does not answer, nothing is known to have ended.
 	for _, u := range states {
@@ -52,7 +53,7 @@ func recentLog(ctx context.Context, unit string) string {
 	return program.OneLine(string(log))
 }
 
-// start starts units in the order that their files give, and checks that they all stay.
+// start starts units in the order that their files give, and checks that they all keep running.
 func start(ctx context.Context, units []string) error {
 	states, _ := systemd.States(ctx, units...) // The start says what is wrong with systemd.
 	systemd.ResetFailed(ctx, states)

@@ -36,8 +36,8 @@ func mountUnits(s *servicefile.Service) (names []string) {
 	return names
 }
 
-// volumeLink is the name under which a volume is mounted. It is not below /dev, because systemd would then wait for udev
-// at each fail-over.
+// volumeLink is the name under which a volume is mounted. It is not below /dev, because systemd would then wait for
+// udev at each failover.
 func volumeLink(resource string, volume uint32) string {
 	return servicefile.RunPath(resource, fmt.Sprint("volume", volume))
 }
@@ -52,7 +52,8 @@ func dropInName(resource string) string { return statefile.DropIn.In("", resourc
 var dropInPattern = pattern.Lazy(`^urbd-service-(.+)\.conf$`)
 
 // unitFiles returns the texts of systemd's files for a service and some members, by their paths. s may be nil. The
-// promoter of the release before runs a service only if the files of its mounts and named units are exactly these.
+// texts must not change, because the promoter of the previous release runs a service only if the files of its mounts
+// and named units are exactly these.
 func unitFiles(resource string, s *servicefile.Service, found []members.Member) map[string]string {
 	if s == nil {
 		return nil
@@ -61,7 +62,7 @@ func unitFiles(resource string, s *servicefile.Service, found []members.Member) 
 	literal := strings.NewReplacer("%", "%%").Replace
 	fence := heading(resource) + "[Unit]\nConditionPathExists=" + permitPath(resource) + "\n"
 	dropIn := func(name string) string { return statefile.DropIn.Path(unitDir, name, resource) }
-	// A shutdown stops what comes after the promoter first, so the promoter is left to give the role up.
+	// A shutdown stops the units that are ordered after the promoter first, so the promoter is still there to demote.
 	common := fence + "After=" + Unit(resource) + "\n"
 	for _, m := range s.Mounts {
 		files[statefile.Mount.Path(unitDir, unit.UnitNamePathEscape(m.Dir))] = common + fmt.Sprintf(
@@ -81,7 +82,7 @@ func unitFiles(resource string, s *servicefile.Service, found []members.Member) 
 		switch {
 		case m.IsNamed: // Under an alias, perhaps.
 			files[dropIn(m.Name)] = files[dropIn(s.Units[m.Root])]
-		case filepath.Ext(m.Name) != ".service": // A boot starts sockets before any service, so an order would be a cycle.
+		case filepath.Ext(m.Name) != ".service": // A boot starts sockets before any service, so an ordering would be a cycle.
 			files[dropIn(m.Name)] = fence
 		default:
 			files[dropIn(m.Name)] = fence + "After=" + strings.Join(append(mountUnits(s), Unit(resource)), " ") + "\n"

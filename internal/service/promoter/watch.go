@@ -18,24 +18,24 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// watchPeriod is how often the units are looked at while they change, and the file systems all the time. No event tells
-// that a file system has shut down, or has made itself read-only after an error.
+// watchPeriod is how often the units are polled while they change, and the file systems always. No event reports that a
+// file system has shut down, or has become read-only after an error.
 const watchPeriod = time.Second
 
-// A watch finds out whether a service that has been started works. The units, the file systems and the check each have a
+// A watch monitors whether a started service works. The units, the file systems and the check command each have a
 // goroutine, because each of them may hang.
 type watch struct {
 	resource string
 	service  *servicefile.Service
 	stop     context.CancelFunc
-	changed  func() // It is called when condition or awaitsCheck may have another answer.
+	changed  func() // Called when the result of condition or awaitsCheck may have changed.
 
 	isShuttingDown atomic.Bool
 
 	mu                  sync.Mutex
 	units, files, check rules.Condition
 	isChecked           bool          // The check has passed once, or there is none.
-	ignoreBefore        time.Duration // When urbd itself has last kept the service from answering.
+	ignoreBefore        time.Duration // A failed check that began before this time is ignored; see ignoreCheckFailure.
 }
 
 // startWatch begins to watch a service. isInherited is true if an earlier promoter has started it.
@@ -62,7 +62,8 @@ func (w *watch) set(part *rules.Condition, to rules.Condition) {
 	}
 }
 
-// checkForShutdown finds out whether a failure is merely the work of a shutdown, which stops the units before the promoter.
+// checkForShutdown detects a failure that is merely caused by a shutdown of the node, which stops the units before the
+// promoter.
 func (w *watch) checkForShutdown(failure string) {
 	if failure != "" && queuedJob(w.resource) == "stop" {
 		w.isShuttingDown.Store(true)
@@ -72,7 +73,7 @@ func (w *watch) checkForShutdown(failure string) {
 // seesShutdown reports whether the service has ended because the node shuts down. w may be nil.
 func (w *watch) seesShutdown() bool { return w != nil && w.isShuttingDown.Load() }
 
-// condition returns the gravest of what is known. w may be nil.
+// condition returns the worst known condition. w may be nil.
 func (w *watch) condition() (c rules.Condition) {
 	if w == nil {
 		return c
@@ -98,7 +99,8 @@ func (w *watch) awaitsCheck() bool {
 	return !w.isChecked
 }
 
-// ignoreCheckFailure says that the service cannot answer at the moment, through no fault of its own. w may be nil.
+// ignoreCheckFailure records that urbd itself keeps the service from answering, as when quorum is lost, so that a check
+// that is running now does not count as failed. w may be nil.
 func (w *watch) ignoreCheckFailure() {
 	if w != nil {
 		w.mu.Lock()
@@ -136,7 +138,7 @@ func (w *watch) watchUnits(ctx context.Context, events *changes.Listener, isInhe
 		if err == nil { // While systemd does not answer, nothing new is known.
 			w.set(&w.units, c)
 		}
-		if err != nil || c != (rules.Condition{}) { // The rules about restarts go by the time.
+		if err != nil || c != (rules.Condition{}) { // The detection of crash loops depends on time, so keep polling.
 			events.Wake()
 		}
 	}
@@ -162,7 +164,8 @@ type vitalUnit struct {
 	restarts  rules.Restarts
 }
 
-// vitalUnits leaves out the wanted units that an inherited service has been doing without.
+// vitalUnits returns the members to monitor. For a service inherited from the previous promoter, it leaves out the
+// wanted units that were not running.
 func vitalUnits(ctx context.Context, set *members.Set, isInherited bool) (vital []*vitalUnit) {
 	var alive []string
 	if isInherited {

@@ -10,21 +10,21 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// A Tenure is one time that a node has had the service, from the start to the stop. Node and Began tell it from all others.
+// A Tenure is one period in which a node had the service, from the start to the stop. Node and Began identify it.
 type Tenure struct {
-	Number int    `json:"number"` // It orders the stays, because the clocks of the nodes may differ.
-	Moves  int    `json:"moves"`  // How often the service has changed its node, up to this stay.
+	Number int    `json:"number"` // Orders the tenures, because the nodes' clocks may differ.
+	Moves  int    `json:"moves"`  // How often the service has changed its node, up to this tenure.
 	Node   string `json:"node"`
 	Began  int64  `json:"began"` // Seconds since 1970, as Ended.
 
-	Ended int64  `json:"ended,omitempty"` // It is 0 while the stay lasts.
+	Ended int64  `json:"ended,omitempty"` // 0 while the tenure lasts.
 	Why   string `json:"why,omitempty"`   // Why it has ended.
-	// IsInferred says that the node could not tell of the end itself. Ended is then when the end was noticed.
+	// IsInferred is true if the node could not report the end itself. Ended is then when the end was noticed.
 	IsInferred bool `json:"inferred,omitempty"`
 }
 
-// A History is the last stays of a service, with the oldest first. Every node keeps one, and adds what the others know.
-// No method changes its receiver, so goroutines may share a History.
+// A History is the most recent tenures of a service, oldest first. Every node stores one, and merges those of its peers
+// into it. No method changes its receiver, so goroutines may share a History.
 type History []Tenure
 
 const (
@@ -34,7 +34,7 @@ const (
 
 func (s Tenure) is(other Tenure) bool { return s.Node == other.Node && s.Began == other.Began }
 
-// Last returns the newest stay, or the zero value.
+// Last returns the newest tenure, or the zero value.
 func (h History) Last() Tenure {
 	if len(h) == 0 {
 		return Tenure{}
@@ -42,7 +42,7 @@ func (h History) Last() Tenure {
 	return h[len(h)-1]
 }
 
-// Merge returns the history with what another node knows. Nodes that merge the same stays get the same, in any order.
+// Merge returns the history with the given tenures merged in. The result does not depend on the order of the merges.
 func (h History) Merge(tenures ...Tenure) History {
 	h = slices.Clone(h)
 	for _, s := range tenures {
@@ -61,7 +61,8 @@ func (h History) Merge(tenures ...Tenure) History {
 	return h[max(0, len(h)-maxTenures):]
 }
 
-// betterEndFirst prefers the node's own account of the end of a stay, and then the one that was made first.
+// betterEndFirst orders two versions of one tenure. It prefers the node's own report of the end, and then the earlier
+// one.
 func betterEndFirst(a, b Tenure) int {
 	rank := func(s Tenure) int {
 		switch {
@@ -75,7 +76,7 @@ func betterEndFirst(a, b Tenure) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Ended, b.Ended), cmp.Compare(a.Why, b.Why))
 }
 
-// Append makes s the newest stay, unless it is that already.
+// Append returns the history with s as its newest tenure.
 func (h History) Append(s Tenure) History {
 	last := h.Last()
 	if last.is(s) {
@@ -88,7 +89,7 @@ func (h History) Append(s Tenure) History {
 	return h.Merge(s)
 }
 
-// End notes the end of a stay.
+// End returns the history with the end of s recorded.
 func (h History) End(s Tenure, at int64, why string, isInferred bool) History {
 	if text := []rune(why); len(text) > maxWhy {
 		why = string(text[:maxWhy]) + "..."

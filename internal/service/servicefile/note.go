@@ -2,14 +2,14 @@ package servicefile
 
 import "github.com/urbd/urbd/internal/jsonform"
 
-// A Note is what a promoter tells the other nodes, by way of the daemons. The zero value stands for a node on which no
-// promoter is at work.
+// A Note is the status that a promoter sends to the other nodes, through the daemons. The zero value stands for a node
+// without a running promoter.
 type Note struct {
 	IsReady bool `json:"ready,omitempty"` // The node would take the service over.
-	// WhyNotReady says why it is not ready, if an administrator has to see to that.
+	// WhyNotReady is set if the node is not ready for a reason that an administrator has to fix.
 	WhyNotReady string `json:"objection,omitempty"`
 	HasFailed   bool   `json:"failed,omitempty"` // The service has failed there lately.
-	// Tenures are the newest of its history.
+	// Tenures is the newest part of the node's history.
 	Tenures []Tenure `json:"stays,omitempty"`
 }
 
@@ -25,7 +25,7 @@ func ParseNote(text string) *Note {
 	return &n
 }
 
-// Encode returns the note in at most limit bytes. It leaves out the oldest stays for that, and then the objection's end.
+// Encode returns the note in at most limit bytes. To fit, it drops the oldest tenures, and then shortens WhyNotReady.
 func (n Note) Encode(limit int) string {
 	for {
 		text, err := jsonform.Marshal(n)

@@ -27,7 +27,7 @@ type Service struct {
 	CheckCommand string `json:"check,omitempty"` // A line for the shell that succeeds while the service works.
 
 	OnDiskless    bool `json:"on-diskless,omitempty"`     // Nodes that are meant to have no disk may run it too.
-	StopSeconds   int  `json:"stop-timeout,omitempty"`    // A stop that takes longer hangs. 0 stands for DefaultStopTimeout.
+	StopSeconds   int  `json:"stop-timeout,omitempty"`    // A stop that takes longer counts as hung. 0 stands for DefaultStopTimeout.
 	RebootIfStuck bool `json:"reboot-if-stuck,omitempty"` // A node on which the stop hangs is reset.
 }
 

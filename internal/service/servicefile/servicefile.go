@@ -29,7 +29,7 @@ var (
 // Path returns where the service of a resource is defined.
 func Path(resource string) string { return statefile.Service.Path(Dir, resource) }
 
-// Exists reports whether the resource has a service on this node. A file that cannot be looked at counts as one.
+// Exists reports whether the resource has a service on this node. A file that cannot be examined counts as one.
 func Exists(resource string) bool {
 	_, err := os.Lstat(Path(resource))
 	return !errors.Is(err, fs.ErrNotExist)
@@ -74,7 +74,7 @@ func Write(resource string, s *Service) error {
 	return serviceFile.Write(Path(resource), s)
 }
 
-// MakePrivate takes a file that release 0.5 has written from the other users.
+// MakePrivate makes a service file that release 0.5 has written readable only by root.
 func MakePrivate(resource string) error {
 	info, err := os.Stat(Path(resource))
 	if err != nil || info.Mode()&0o077 == 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// Now returns the time since the boot, by CLOCK_BOOTTIME. The daemon and all files in RunDir go by this clock.
+// Now returns the time since the boot, by CLOCK_BOOTTIME. The daemon and all files in RunDir use this clock.
 func Now() time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
@@ -34,7 +34,7 @@ const (
 	Stopping Phase = "stopping"
 )
 
-// Status is what a promoter says of itself.
+// Status is the state that a promoter publishes for health, the metrics and the commands.
 type Status struct {
 	At    time.Duration `json:"at"` // When it was written.
 	Mode  Mode          `json:"mode"`
@@ -42,7 +42,7 @@ type Status struct {
 
 	LacksAddress bool   `json:"lacks-address,omitempty"` // The service runs, and does not have its addresses at the moment.
 	Blocker      string `json:"obstacle,omitempty"`      // Why this node would not start the service.
-	FailedChecks string `json:"objection,omitempty"`     // What a set-up of the service would be refused for on this node now.
+	FailedChecks string `json:"objection,omitempty"`     // The checks of promoter.CheckNode that fail on this node now.
 	Stuck        string `json:"stuck,omitempty"`         // Why the stop does not end, once it has taken too long.
 
 	Unfenced        string `json:"unfenced,omitempty"`         // Which units may run on several nodes, and what to do.
@@ -52,7 +52,7 @@ type Status struct {
 
 	Failures int    `json:"failures,omitempty"` // How often in a row the service has failed on this node.
 	Failure  string `json:"failure,omitempty"`  // The last of these errors.
-	// Log is what the unit has said last before that failure. Only root can read it, as only root can read the journal.
+	// Log is the unit's last log output before that failure. Only root can read it, as only root can read the journal.
 	Log string `json:"-"`
 }
 
@@ -62,7 +62,7 @@ const (
 	statusTTL    = 10 * time.Second
 )
 
-// IsFresh reports whether the promoter that has written s is still at work. s may be nil.
+// IsFresh reports whether the promoter that has written s is still running. s may be nil.
 func (s *Status) IsFresh() bool { return s != nil && Now()-s.At < statusTTL }
 
 // RunPath returns the path of a file in the folder of a resource's promoter.
@@ -89,8 +89,8 @@ func ReadStatus(resource string) *Status {
 	return s
 }
 
-// Load returns the service of a resource, and the status of its promoter if that is at work. The error is that of Read.
-// A user who may not read the file gets a service without parts, in the mode that the promoter tells.
+// Load returns the service of a resource, and the status of its promoter if that is running. The error is that of Read.
+// A user who may not read the file gets a service without parts, in the mode that the promoter reports.
 func Load(resource string) (*Service, *Status, error) {
 	service, err := Read(resource)
 	status := ReadStatus(resource)
@@ -113,12 +113,13 @@ func WriteStatus(resource string, s *Status) error {
 	return errors.Join(err, runFile.Write(RunPath(resource, "status.json"), s))
 }
 
-// RemoveStatus says that the promoter has ended.
+// RemoveStatus removes the status file of a promoter that exits.
 func RemoveStatus(resource string) error { return os.Remove(RunPath(resource, "status.json")) }
 
-// A Move says where the service is to run. It ends by itself, so that a command that dies leaves no node barred.
+// A Move asks the promoter to take or to give up the service. It expires, so that a command that dies leaves no node
+// banned.
 type Move struct {
-	Here  bool          `json:"here"` // It is to run on this node, and otherwise on another one.
+	Here  bool          `json:"here"` // Run the service on this node if true, and on another one if false.
 	Until time.Duration `json:"until"`
 	// Why names the work for which a command stops the service and starts it again, such as a rollback. It is empty if an
 	// administrator has asked for the move.

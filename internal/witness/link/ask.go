@@ -15,8 +15,8 @@ func Check(ctx context.Context, address string, t Token) error {
 	return ask(ctx, address, t.NewKeys(0)[0], Hello{Intent: IntentCheck})
 }
 
-// Remove has a witness forget the resource of a key, with its votes. A server that still has such a key would register
-// the resource again, without a vote.
+// Remove makes a witness forget the resource of a key, with its votes. A server that still has such a key would
+// register the resource again, without a vote.
 func Remove(ctx context.Context, address string, k Key) error {
 	return ask(ctx, address, k, Hello{Intent: IntentRemove})
 }

@@ -27,7 +27,8 @@ type Params struct {
 	Path route.Path
 	// Calls has the connections that have come in and begin with CallMagic, which is still unread.
 	Calls <-chan net.Conn
-	// OnError is told why an attempt has failed. Calls are not reported, because anybody can make them.
+	// OnError is called with the error of each failed attempt. Incoming calls are not reported, because anybody can
+	// make them.
 	OnError func(error)
 }
 
@@ -39,11 +40,11 @@ const (
 	retryAfterRefusal = 5 * time.Second
 
 	maxAddresses = 4  // Of one name.
-	maxCalls     = 16 // That have proved nothing yet.
+	maxCalls     = 16 // Incoming calls that have not authenticated yet.
 )
 
-// A dialer collects connections whose other end has proved the key. It says hello on one at a time, because a witness
-// drops a link for a later one.
+// A dialer collects connections whose other end has authenticated. It sends a hello on one at a time, because a witness
+// drops a server's link when a newer one arrives.
 type dialer struct {
 	Params
 	proved chan authenticatedConn
@@ -52,7 +53,7 @@ type dialer struct {
 
 type authenticatedConn struct {
 	tcp, secure net.Conn
-	outcome     chan<- error // Takes the error of the hello. The receiver of a authenticatedConn closes it.
+	outcome     chan<- error // Takes the error of the hello. The receiver of an authenticatedConn closes it.
 }
 
 // Dial dials the witness and takes its calls, until a link is up or ctx ends. No failure is final, because the witness
@@ -98,8 +99,8 @@ func (d *dialer) begin(ctx context.Context, c authenticatedConn) (*Link, error) 
 	return start(c, w.Release, d.Resource)
 }
 
-// offer has the other end of c prove the key, and hands the connection to Dial. The error of the hello goes to outcome.
-// If offer fails, it has closed c.
+// offer authenticates the other end of c, and hands the connection to Dial. The error of the hello goes to outcome. If
+// offer fails, it has closed c.
 func (d *dialer) offer(ctx context.Context, c net.Conn, isCall bool, outcome chan<- error) (err error) {
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	_ = c.SetDeadline(time.Now().Add(HandshakeTimeout)) // It fails only for a closed socket.
@@ -121,7 +122,8 @@ func (d *dialer) offer(ctx context.Context, c net.Conn, isCall bool, outcome cha
 	return cmp.Or(err, ctx.Err())
 }
 
-// takeCalls keeps the latest calls. The address that has made most of them loses its oldest, so a stranger ends only his own.
+// takeCalls accepts incoming calls, and keeps the latest maxCalls. The address with the most calls loses its oldest, so
+// a flood evicts only its own calls.
 func (d *dialer) takeCalls(ctx context.Context) {
 	type call struct {
 		from string

@@ -12,7 +12,8 @@ import (
 	"github.com/urbd/urbd/transport/tcpstate"
 )
 
-// This file has both ends of the exchange in which a server and a witness prove their key. The callers set the deadlines.
+// This file has both ends of the handshake in which a server and a witness authenticate each other. The callers set the
+// deadlines.
 
 const (
 	magic = "urbdwit1"
@@ -41,15 +42,15 @@ var (
 	errHandshakeTooLong = errors.New("the other end has sent too much before it has proved anything")
 )
 
-// maxHandshakeBytes is how many bytes the other end may send for its proof, which needs less than 1 KiB. crypto/tls alone
-// would collect hundreds of KiB.
+// maxHandshakeBytes is how many bytes the other end may send before it has authenticated, which takes less than 1 KiB.
+// crypto/tls alone would buffer hundreds of KiB.
 const maxHandshakeBytes = 4 << 10
 
 // unauthenticated is a connection whose other end may be anybody.
 type unauthenticated struct {
 	net.Conn
 	left          int           // The bytes that may still be read.
-	proved        *bufio.Reader // It is nil until the proof. It takes a record's header and body with one system call.
+	proved        *bufio.Reader // Nil until the handshake has succeeded. It reads a record's header and body with one system call.
 	awaitsVerdict bool          // The witness's first byte has not been read.
 }
 
@@ -103,7 +104,8 @@ func (c *unauthenticated) prove(k Key, isWitness bool, wrongKey error) (net.Conn
 	return secure.Conn, nil
 }
 
-// AuthenticateToWitness is the server's end. It returns the encrypted connection to a witness that has the key.
+// AuthenticateToWitness is the server's end of the handshake. It returns the encrypted connection to a witness that has
+// the key.
 func AuthenticateToWitness(c net.Conn, k Key) (net.Conn, error) {
 	if _, err := c.Write(append([]byte(magic), k.bytes()...)); err != nil {
 		return nil, err
@@ -111,7 +113,8 @@ func AuthenticateToWitness(c net.Conn, k Key) (net.Conn, error) {
 	return (&unauthenticated{Conn: c, awaitsVerdict: true}).prove(k, false, ErrUnknownToken)
 }
 
-// ReadID begins the witness's end: it reads which link a caller claims. Admit or Reject follows.
+// ReadID begins the witness's end of the handshake: it reads which link a caller claims. AuthenticateCaller or Reject
+// follows.
 func ReadID(c io.Reader) (ID, error) {
 	var b [idLen]byte
 	if _, err := io.ReadFull(c, b[:len(magic)]); err != nil {

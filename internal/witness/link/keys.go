@@ -113,7 +113,7 @@ func ReadToken(path string) (Token, error) {
 	return t, nil
 }
 
-// A Key is what both ends of one link prove to each other.
+// A Key is the shared secret of one link, together with the link's ID.
 type Key struct {
 	ID
 	secret secret

@@ -32,10 +32,10 @@ type Link struct {
 	changed   chan struct{}
 }
 
-// linger is how long a witness gets to take what an owner has left behind, and to close its end.
+// linger is how long the witness gets to receive the owner's last packets, and to close its end.
 const linger = 3 * time.Second
 
-// stalledAfter ends a link whose witness takes nothing. A write that waits could not notice that the owner has gone.
+// stalledAfter is the write timeout. Without it, a blocked write would never notice that the owner has closed the link.
 const stalledAfter = time.Minute
 
 func start(c authenticatedConn, level release.Level, r *Resource) (_ *Link, err error) {
@@ -79,7 +79,7 @@ func (l *Link) Describe(r *Resource) {
 	}
 }
 
-// Status returns what the witness has told last, or nil.
+// Status returns the last status that the witness has sent, or nil.
 func (l *Link) Status() *Status { return l.status.Load() }
 
 // IsLocal reports whether the witness is at an address of this machine. A connection to such an address comes from it too.

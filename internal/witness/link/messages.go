@@ -14,7 +14,7 @@ import (
 // A Intent says why a caller has come.
 type Intent string
 
-// The wishes.
+// The values of Intent.
 const (
 	IntentLink   Intent = "link"   // The server wants the witness's vote. That registers a resource which is new.
 	IntentCheck  Intent = "check"  // Could the site register another resource?
@@ -40,13 +40,13 @@ type Hello struct {
 	Bars     bool      `json:"bars,omitempty"` // With IntentRemove: no key of the resource is ever to get a link again.
 }
 
-// Status is what a witness tells on a link after its Welcome, and after each change.
+// Status is what a witness sends on a link after its Welcome, and after each change.
 type Status struct {
 	Reaches     uint32 `json:"reaches"` // A bit for the node-id of each server that has a link.
 	CannotStore bool   `json:"cannot_store,omitempty"`
 }
 
-// Welcome answers a Hello. It has no text, because a server shows nothing that a witness has worded.
+// Welcome answers a Hello. It has no free text, because a server never displays text from the untrusted witness.
 type Welcome struct {
 	Refusal Refusal `json:"refusal,omitempty"`
 	Greeting
@@ -107,7 +107,8 @@ type Options struct {
 	TwoPCRetry      uint32 `json:"twopc_retry_timeout"`
 }
 
-// Net has the options that both ends of a connection must have alike, and its time-outs, in the units of replication.NetConf.
+// Net has the options that both ends of a connection must have alike, and its timeouts, in the units of
+// replication.NetConf.
 type Net struct {
 	Protocol     uint32    `json:"protocol"`
 	AfterSB      [3]uint32 `json:"after_sb"` // By the number of Primaries, as the sender has them.

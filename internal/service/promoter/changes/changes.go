@@ -1,12 +1,13 @@
-// Package changes tells a promoter that something on its node has changed, so that it need not look again and again.
+// Package changes notifies a promoter of changes on its node, so that the promoter need not poll.
 //
 //	systemd: a unit's state, a job, a reload --+
 //	the mount table ---------------------------+--> Watcher --> each Listener
 //	interfaces and their addresses ------------+
 //	the files that Follow has named -----------+
 //
-// A listener does not learn what has changed. It repeats its whole check, so no check has to know which events concern it.
-// A source that cannot be had counts as one that changes all the time. The checks then poll, and miss nothing.
+// A listener is not told what has changed. It repeats its whole check, so no check has to know which events concern it.
+// A source of events that is unavailable wakes the listeners periodically, so the checks fall back to polling and miss
+// nothing.
 package changes
 
 import (
@@ -25,7 +26,7 @@ import (
 // retryPause is how often a source that has failed is tried again, and so how often it wakes the listeners.
 const retryPause = 150 * time.Millisecond
 
-// A Watcher hears of the changes on a node.
+// A Watcher collects the change events of a node, and wakes its listeners.
 type Watcher struct {
 	files files
 
@@ -33,7 +34,7 @@ type Watcher struct {
 	listeners map[*Listener]bool
 }
 
-// A source calls changed once it listens, and after each change. It returns when it fails, or when ctx has ended.
+// A source calls changed once it is listening, and after each change. It returns when it fails, or when ctx has ended.
 type source func(ctx context.Context, changed func()) error
 
 // Watch listens until ctx ends.
@@ -73,7 +74,7 @@ type Listener struct {
 	watcher *Watcher
 	woken   chan struct{}
 
-	owesRound bool // The last round has followed a change.
+	owesRound bool // The last round was caused by a change, so a second round is due.
 }
 
 // Listen returns a listener that is woken by each change until ctx ends.
@@ -90,7 +91,7 @@ func (w *Watcher) Listen(ctx context.Context) *Listener {
 	return l
 }
 
-// Wake says that something has changed. It does not block.
+// Wake signals a change to the listener. It does not block.
 func (l *Listener) Wake() {
 	select {
 	case l.woken <- struct{}{}:
@@ -98,27 +99,27 @@ func (l *Listener) Wake() {
 	}
 }
 
-// Woken has a value while there is a change that the listener has not taken.
+// Woken returns a channel that is ready while a change is pending.
 func (l *Listener) Woken() <-chan struct{} { return l.woken }
 
-// Follow has the changes of some files reported. They need not exist. A path that ends in "/*" stands for all entries of
-// a folder, and a symbolic link at the end of a path stands only for itself.
+// Follow adds files to those whose changes wake the listeners. They need not exist. A path that ends in "/*" stands for
+// all entries of a folder, and a symbolic link at the end of a path stands only for itself.
 //
-// Follow comes after each round of a check, with the files that the round has looked at. A file that was not followed
-// before may have changed since that look, so it counts as changed.
+// Call Follow after each round of a check, with the files that the round has read. A file that was not followed before
+// may have changed since it was read, so it counts as changed.
 func (l *Listener) Follow(paths ...string) {
 	if !l.watcher.files.follow(paths) {
 		l.watcher.wakeAll() // Another check may rely on the same file.
 	}
 }
 
-// gatherPause lets the events arrive that belong together, such as those of a unit that ends.
+// gatherPause lets related events arrive, such as those of a unit that exits, so that they cause one round.
 const gatherPause = 50 * time.Millisecond
 
-// Await returns when the next round of a check is due, or with the error of ctx. Rounds lie at least period apart.
+// Await blocks until the next round of a check is due, or returns the error of ctx. Rounds are at least period apart.
 //
-// A change is followed by two rounds, because systemd may not have heard of it yet during the first one. hasChanged looks
-// at what has no event, and is called once in each period. It is nil if there is no such thing.
+// A change causes two rounds, because systemd may not have noticed the change yet during the first. hasChanged polls
+// for changes that produce no event, and is called once per period. It may be nil.
 func (l *Listener) Await(ctx context.Context, period time.Duration, hasChanged func() bool) error {
 	if pause.For(ctx, period) != nil {
 		return ctx.Err()

@@ -57,7 +57,7 @@ func (f *files) listen(ctx context.Context, changed func()) error {
 	}
 }
 
-// take reads some struct inotify_event, and reports whether one of them matters.
+// take parses a buffer of struct inotify_event, and reports whether any event concerns a followed path.
 func (f *files) take(events []byte) (matters bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,7 +74,7 @@ func (f *files) take(events []byte) (matters bool) {
 	return matters
 }
 
-// follow reports whether all paths had been followed before.
+// follow adds watches for paths, and reports whether all of them were already watched.
 func (f *files) follow(paths []string) (wereFollowed bool) {
 	wereFollowed = true
 	for _, path := range paths {
@@ -86,7 +86,7 @@ func (f *files) follow(paths []string) (wereFollowed bool) {
 			}
 			isOld, err := f.watch(dir, name, mask)
 			if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
-				break // The watch of its parent tells when the folder comes.
+				break // The watch on the parent reports when the folder is created.
 			}
 			wereFollowed, dir = wereFollowed && isOld, filepath.Join(dir, name)
 		}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file hears of mounts, interfaces and addresses from the kernel.
+// This file receives the kernel's notifications about mounts, interfaces and addresses.
 
 // listenToMounts relies on the kernel waking those who poll mountinfo after each change (proc_pid_mounts(5)).
 func listenToMounts(ctx context.Context, changed func()) error {

@@ -26,7 +26,8 @@ func (f *FileSystem) unmountEverywhere() error {
 	return failed
 }
 
-// namespaces returns a path for each namespace of a kind, such as "mnt". One that has no process lives on by a mount of its file.
+// namespaces returns a path for each namespace of a kind, such as "mnt". That includes namespaces without a process,
+// which a bind mount of their file keeps alive.
 func namespaces(kind string) (paths []string) {
 	seen := map[string]bool{}
 	tasks, _ := filepath.Glob("/proc/[0-9]*/task/[0-9]*") // The pattern is valid.
@@ -44,7 +45,8 @@ func namespaces(kind string) (paths []string) {
 	return paths
 }
 
-// inNamespace calls do on a thread that has entered a namespace, whose kind is a flag of setns(2). proc is our own /proc, which that may not have.
+// inNamespace calls do on a thread that has entered a namespace, whose kind is a flag of setns(2). proc is the caller's
+// /proc, which the namespace may not have mounted.
 func inNamespace(path string, kind int, do func(proc *os.Root) error) error {
 	namespace, err := os.Open(path)
 	if err != nil {
@@ -140,8 +142,8 @@ func unmountTop(all []*mountinfo.Info, m *mountinfo.Info) error {
 	return unix.Unmount(m.Mountpoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 }
 
-// recreateDir removes an empty folder and makes it again. The kernel then drops the mounts on it in all other namespaces, also
-// those that a user namespace has locked against an unmount.
+// recreateDir removes an empty folder and creates it again. The kernel then drops the mounts on it in all other
+// namespaces, even those that a user namespace has locked against an unmount.
 func recreateDir(dir string) error {
 	old, err := os.Lstat(dir)
 	if err != nil {

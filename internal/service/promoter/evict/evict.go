@@ -1,9 +1,10 @@
-// Package evict frees a file system from all that uses it on this node, so that its device can be closed. It also
-// kills the holders of whole volumes: the openers of their block devices, and the clients of their NBD sockets.
+// Package evict removes all users of a file system on this node, so that its device can be closed. It also kills the
+// holders of whole volumes: the processes that have their block devices open, and the clients of their NBD sockets.
 //
-// A holder is a process that has a file, a mapping, its working directory or its root there. It is known by the file
-// system that these are on, and never by a path, because a path means something else in each mount namespace. Holders are
-// killed. A copy of the mount in another namespace makes no holder. It is unmounted, and its processes are left alone.
+// A holder is a process that has an open file, a mapping, its working directory or its root on the file system. Holders
+// are identified by device number and never by path, because a path means something else in each mount namespace.
+// Holders are killed. A copy of the mount in another namespace does not make that namespace's processes holders: it is
+// unmounted, and they keep running.
 package evict
 
 import (
@@ -19,10 +20,11 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// A FileSystem is one that is being freed. It stays in being until Close, so that no other one can get its device number.
+// A FileSystem is a file system that is being freed. It is pinned until Close, so that no other file system can reuse
+// its device number.
 type FileSystem struct {
 	dir    string
-	pin    int // A copy of the mount that is in no namespace, and so keeps no unmount from succeeding.
+	pin    int // A detached clone of the mount. It is in no namespace, so it blocks no unmount.
 	device uint64
 	mounts map[uint64]bool // The IDs of all its mounts that have been seen.
 }
@@ -75,8 +77,8 @@ func blockDevice(path string) uint64 {
 // killTimeout is how long Free waits for holders that it has killed.
 const killTimeout = 3 * time.Second
 
-// Free unmounts the file system in all namespaces, so that no new holder can come, and then kills its holders. It calls
-// killing once for each. At the end it writes out what they have left, in case that the kernel itself still uses it.
+// Free unmounts the file system in all namespaces, so that no new holder can appear, and then kills its holders. It
+// calls killing once for each. Finally it syncs the file system, in case the kernel itself still uses it.
 func (f *FileSystem) Free(ctx context.Context, killing func(pid int, program string)) error {
 	err := f.unmountEverywhere()
 	defer f.sync()
@@ -104,7 +106,7 @@ func (f *FileSystem) sync() {
 	}
 }
 
-// Close lets the file system go.
+// Close unpins the file system.
 func (f *FileSystem) Close() {
 	if f.pin >= 0 {
 		unix.Close(f.pin)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A scope is what makes a process a holder.
+// A scope is the set of devices and mounts whose use makes a process a holder.
 type scope struct {
 	devices map[uint64]bool // The numbers of block devices, and of file systems.
 	mounts  map[uint64]bool // The IDs of the mounts of those file systems.
@@ -29,7 +29,8 @@ func (sc scope) killHolders(killing func(pid int, program string)) (pids []int) 
 	return pids
 }
 
-// isHeldBy looks at the folders of each thread, which may have its own. It looks at the files of the first thread that lives.
+// isHeldBy reports whether a process is a holder. It checks the working directory and root of each thread, because
+// those can differ, and the mappings and open files of the first live thread.
 func (sc scope) isHeldBy(dir string, process int, bound boundSockets) bool {
 	tasks, _ := filepath.Glob(dir + "/task/[0-9]*")
 	if slices.ContainsFunc(tasks, func(task string) bool { return sc.has(task+"/cwd") || sc.has(task+"/root") }) {
@@ -79,7 +80,7 @@ func (sc scope) has(link string) bool {
 		}
 		// The IDs of mounts are used again, so they count only where the device cannot tell: Btrfs has one for each subvolume.
 		return sc.devices[unix.Mkdev(s.Dev_major, s.Dev_minor)] || sc.mounts[s.Mnt_id] && s.Dev_major == 0 && isBtrfs(link)
-	case unix.EIO: // XFS says nothing of its files once it has shut down.
+	case unix.EIO: // XFS fails statx once it has shut down.
 		return sc.mounts[mountOf(link)]
 	}
 	return false

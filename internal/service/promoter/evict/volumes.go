@@ -17,15 +17,16 @@ type Volumes struct {
 	Mounts  map[string]string // The volume for each folder on which the service mounts one.
 }
 
-// Holders is what identifies the holders of some volumes. It outlasts a forced demotion, which removes the block devices
-// and ends the connections of the NBD clients.
+// Holders identifies the holders of some volumes. It stays valid after a forced demotion, which removes the block
+// devices and closes the connections of the NBD clients.
 type Holders struct {
 	devices map[uint64]os.FileInfo // The folder in sysfs of each block device that is a volume, or lies on one.
 	mounts  []*mountinfo.Info
 	clients []process // The garbage collector closes their descriptors.
 }
 
-// Inspect waits for no volume. Its result is of use even with an error, which says what is missing from it.
+// Inspect identifies the holders of v without any I/O on the volumes. With an error, the result is incomplete but still
+// usable.
 func Inspect(v Volumes) (*Holders, error) {
 	h := &Holders{devices: map[uint64]os.FileInfo{}}
 	for _, path := range v.Devices {
@@ -35,7 +36,7 @@ func Inspect(v Volumes) (*Holders, error) {
 	if len(sockets) > 0 {
 		h.addClients(sockets)
 	}
-	h.mounts, _ = mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { // Without the table, devices tells most file systems.
+	h.mounts, _ = mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { // Without the mount table, devices still identifies most file systems.
 		volume, isOfService := v.Mounts[m.Mountpoint]
 		isOnVolume := m.FSType == "btrfs" && h.devices[blockDevice(m.Source)] != nil || h.devices[deviceOf(m)] != nil
 		return !isOnVolume && !(isOfService && isOf(m, volume, m.Mountpoint)), false
@@ -97,7 +98,7 @@ func (h *Holders) Kill(killing func(pid int, program string)) {
 			s.devices[number] = true
 		}
 	}
-	mounted, _ := mountinfo.GetMounts(nil) // Without the table, devices tells most file systems.
+	mounted, _ := mountinfo.GetMounts(nil) // Without the mount table, devices still identifies most file systems.
 	for _, m := range h.mounts {
 		isSame := func(now *mountinfo.Info) bool { // The options change when a file system makes itself read-only.
 			return now.ID == m.ID && deviceOf(now) == deviceOf(m) && now.Mountpoint == m.Mountpoint
@@ -117,7 +118,7 @@ func (h *Holders) Kill(killing func(pid int, program string)) {
 // addMountCopies adds the mounts in all namespaces, because each copy has an ID of its own. libvirt gives each guest a namespace.
 func (sc scope) addMountCopies() {
 	for _, path := range namespaces("mnt") {
-		_ = inNamespace(path, unix.CLONE_NEWNS, func(proc *os.Root) error { // Without a table, devices tells most file systems.
+		_ = inNamespace(path, unix.CLONE_NEWNS, func(proc *os.Root) error { // Without the mount table, devices still identifies most file systems.
 			all, err := threadMounts(proc)
 			for _, m := range all {
 				if sc.devices[deviceOf(m)] {

@@ -22,10 +22,10 @@ type Unit struct {
 	Name     string // Its own name, also if it was asked for by an alias.
 	IsLoaded bool
 
-	Pulls     []string // What starts with it: Wants=, Requires=, BindsTo= and Upholds=.
-	PulledBy  []string // The reverse of those, and of Requisite=.
+	Pulls     []string // The units that start with it: Wants=, Requires=, BindsTo= and Upholds=.
+	PulledBy  []string // The reverse of Pulls, and of Requisite=.
 	StopsWith []string // It stops when one of these does: PartOf= and BindsTo=.
-	Stops     []string // The reverse of those.
+	Stops     []string // The reverse of StopsWith.
 
 	Triggers, TriggeredBy []string // A socket, timer or path triggers a service.
 
@@ -57,8 +57,8 @@ type Member struct {
 type Set struct {
 	Members []Member
 	Shared  []string // Services that a member wants, and that stay on all nodes because others need them too.
-	// Ambiguous are units that a member wants, and that stay on all nodes only because they are enabled. Nothing but the
-	// administrator can tell whether such a unit is a part of the service or of the node.
+	// Ambiguous lists the units that a member wants, and that stay on all nodes only because they are enabled. Only the
+	// administrator can tell whether such a unit belongs to the service or to the node.
 	Ambiguous []string
 	Problems  []string // Each names a unit that may run on two nodes, or that a move would stop, and says what to do.
 }
@@ -72,7 +72,8 @@ type Query struct {
 	// Earlier are the members that were found last. They stay members when somebody enables them.
 	Earlier []string
 	Lookup  func(name string) *Unit
-	// Mentioning returns the units in whose files a name stands. systemd knows nothing of those that it has not loaded.
+	// Mentioning returns the units whose files mention a name. systemd does not know the dependencies of units that it
+	// has not loaded.
 	Mentioning func(name string) []string
 }
 
@@ -95,7 +96,8 @@ func isTrigger(name string) bool {
 func isTarget(name string) bool  { return path.Ext(name) == ".target" }
 func isService(name string) bool { return path.Ext(name) == ".service" }
 
-// search is one try. It is repeated without each unit that turns out to be needed by others.
+// A search is one run of Find. Its walk is repeated whenever a unit is excluded because something outside the service
+// needs it.
 type search struct {
 	Query
 	Set
@@ -137,8 +139,8 @@ func (s *search) unloadedUsers(name string) []string {
 	})
 }
 
-// reportDependents names the units that a move would stop, and that nothing would start again. A job that ends by itself
-// is started anew by whatever has started it.
+// reportDependents adds a problem for each unit that a move would stop, and that nothing would start again. Oneshot
+// units are exempt, because whatever started them starts them again.
 func (s *search) reportDependents() {
 	for _, name := range s.outside(s.Dependents) {
 		if u := s.Lookup(name); isTrigger(name) || isService(name) && !u.IsOneshot {
@@ -152,7 +154,7 @@ func (s *search) index(name string) int {
 	return slices.IndexFunc(s.Members, func(m Member) bool { return m.Name == name })
 }
 
-// walk finds the core first, so that a unit which can be reached in both ways is no mere helper.
+// walk collects the members. It finds the core first, so that a unit which is both core and helper counts as core.
 func (s *search) walk() {
 	s.Members = nil
 	for i, name := range s.Named {
@@ -215,7 +217,7 @@ func (s *search) outside(names ...[]string) []string {
 	return slices.DeleteFunc(slices.Concat(names...), func(name string) bool { return s.index(name) >= 0 })
 }
 
-// leaveOneOut takes the first unit out that others need, and reports whether there was one.
+// leaveOneOut excludes the first member that something outside the service needs, and reports whether there was one.
 func (s *search) leaveOneOut() bool {
 	for _, m := range s.Members {
 		user := s.otherUser(m)

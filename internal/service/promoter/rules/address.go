@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// The package's comment explains these.
+// The package comment explains these times.
 const (
 	leaseTime   = 900 * time.Millisecond
 	addressTTL  = 2400 * time.Millisecond
@@ -16,8 +16,9 @@ const (
 	AddressWait = addressTTL + kernelDelay - leaseTime
 )
 
-// The pause between two announcements doubles from the first of these to the second. Later announcements mend the
-// caches of neighbours that have missed the first ones, or have heard a machine that woke up from a pause.
+// The interval between two announcements doubles from firstAnnouncePause to lastAnnouncePause. Later announcements
+// correct the caches of neighbours that have missed the first ones, or have heard from a former Primary that woke up
+// from a suspend.
 const (
 	firstAnnouncePause = 250 * time.Millisecond
 	lastAnnouncePause  = 8 * time.Second
@@ -25,7 +26,7 @@ const (
 
 // address is what a Primary knows of the service's addresses. It lasts as long as the role.
 type address struct {
-	freeAt  time.Duration // From then on no other node has the addresses. 0: this node is not known to be Primary.
+	freeAt  time.Duration // From then on no other node has the addresses. 0 if this node is not known to be Primary.
 	isSet   bool          // The kernel may have the addresses.
 	expires time.Duration
 
@@ -35,7 +36,7 @@ type address struct {
 
 func (a *address) isValid(now time.Duration) bool { return a.isSet && now < a.expires }
 
-// renew extends the lifetime of the addresses as far as the last confirmation allows.
+// renew extends the lifetime of the addresses as far as the last confirmation by a majority allows.
 func (a *address) renew(f *Facts, d *Decision) {
 	if r := f.Resource; r != nil && r.ConfirmedAt != 0 && f.Now >= a.freeAt {
 		lifetime := (r.ConfirmedAt + addressTTL - f.Now).Truncate(time.Second)

@@ -6,15 +6,15 @@ import "time"
 
 // A Condition is how well the service works. The zero value says that it does.
 type Condition struct {
-	Failure      string // Why it does not work. A second line has the last words of the program.
-	NeedsRestart bool   // Starting the units that have ended would not mend the failure.
-	IsDegraded   bool   // It has not failed, and does not count as proven either.
+	Failure      string // Why it does not work. A second line has the program's last log output.
+	NeedsRestart bool   // Starting only the units that have ended would not fix the failure.
+	IsDegraded   bool   // The service has not failed, but does not count as stable either.
 }
 
 const (
-	loopRestarts = 5                // So many restarts in a row are a crash loop.
+	loopRestarts = 5                // This many restarts in a row are a crash loop.
 	loopWaiting  = 30 * time.Second // So is this much time in the pauses of RestartSec=.
-	steadyRun    = time.Minute      // A run of this length ends the row.
+	steadyRun    = time.Minute      // A run of this length resets both counts.
 )
 
 // Restarts follows how systemd restarts one unit. systemd's own limit is of no use, because a unit with RestartSec=2 or
@@ -28,7 +28,7 @@ type Restarts struct {
 	waited time.Duration
 }
 
-// Observe takes a look at the unit. count is NRestarts, which a start by hand sets to 0.
+// Observe records the unit's current state. count is NRestarts, which a manual start resets to 0.
 func (r *Restarts) Observe(now time.Duration, count uint32, isActive, isWaiting bool) {
 	if r.seenAt == 0 {
 		r.seenAt, r.count, r.activeSince = now, count, now
@@ -37,7 +37,7 @@ func (r *Restarts) Observe(now time.Duration, count uint32, isActive, isWaiting 
 		r.inRow += count - r.count
 	}
 	if isWaiting {
-		r.waited += min(now-r.seenAt, 2*time.Second) // The promoter may have stood still.
+		r.waited += min(now-r.seenAt, 2*time.Second) // The promoter itself may have been suspended.
 	}
 	if !isActive || count != r.count {
 		r.activeSince = now
@@ -48,7 +48,7 @@ func (r *Restarts) Observe(now time.Duration, count uint32, isActive, isWaiting 
 	r.seenAt, r.count = now, count
 }
 
-// IsLoop reports whether the restarts do not help.
+// IsLoop reports whether the unit is in a crash loop.
 func (r *Restarts) IsLoop() bool { return r.inRow >= loopRestarts || r.waited >= loopWaiting }
 
 // IsRecent reports whether the unit has had no steady run since its last restart.
@@ -59,7 +59,7 @@ const (
 	CheckTimeout = 10 * time.Second
 
 	checkPause    = 3 * time.Second
-	checkFailures = 3                // So many failures in a row count.
+	checkFailures = 3                // This many failures in a row fail the service.
 	checkGrace    = 30 * time.Second // A program that has just been started gets this long to pass for the first time.
 )
 
@@ -71,7 +71,7 @@ type Checks struct {
 	inRow     int
 }
 
-// Observe takes the result of one run. failure is "" if the check has passed.
+// Observe records the result of one run. failure is "" if the check has passed.
 func (c *Checks) Observe(now time.Duration, failure string) Condition {
 	if failure == "" {
 		c.hasPassed, c.inRow = true, 0

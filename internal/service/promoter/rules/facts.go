@@ -11,21 +11,21 @@ type Facts struct {
 	HasMounts     bool
 	StopTimeout   time.Duration
 	RebootIfStuck bool
-	DefersUnits   bool // A start ends before the units, because the service is paused.
+	DefersUnits   bool // The service is paused, so a start stops short of the units.
 
 	Resource  *Resource // It is nil while the daemon does not answer, does not have the resource, or is taking it over.
 	Condition Condition
 
-	IsSettled bool // No fact has changed lately, and none is going to change without an event.
+	IsSettled bool // No fact has changed recently, and none will change without an event.
 }
 
-// Intent is what the administrator wants of this node.
+// Intent is what the administrator wants this node to do with the service.
 type Intent uint8
 
-// The wishes.
+// The values of Intent.
 const (
 	Compete Intent = iota // Run the service if no other node does.
-	Take                  // The same without a pause, because the service is being moved here.
+	Take                  // Like Compete, but without delay, because the service is being moved here.
 	Leave                 // Do not run the service.
 	Freeze                // Neither start nor stop anything.
 )
@@ -34,10 +34,10 @@ const (
 type Resource struct {
 	IsPrimary  bool
 	IsReplaced bool // This node is still Primary, and another one has been promoted since.
-	HasRival   bool // Another node has been Primary beside this one, and no record says which of them is right.
+	HasRival   bool // Another node has been Primary at the same time, and no record says which of them is valid.
 	HasQuorum  bool
-	// ConfirmedAt is a time at or before the last question that a majority has confirmed for all volumes, or 0. For a
-	// Primary that no promoter would replace, it is the time of the look.
+	// ConfirmedAt is a time at or before the last lease request that a majority has confirmed for all volumes, or 0.
+	// For a Primary that needs no lease, because no promoter would replace it, it is the time of the query.
 	ConfirmedAt time.Duration
 
 	IsFit      bool // The service may begin here: no other node may have it, and this node is a candidate.
@@ -74,12 +74,12 @@ type Decision struct {
 	Cancel bool // The job that is under way is of no use any more. Done still has to be called for it.
 	Kill   bool // Kill the programs of the service, beside the job that stops its units.
 	Force  bool // Demote by force, beside the job. That fails the I/O for which the job may be waiting.
-	Evict  bool // Kill all that holds a volume, also outside of the units. Force always comes with it.
+	Evict  bool // Kill every holder of a volume, even outside the units. Always set with Force.
 	Reboot bool
 
 	Lifetime    time.Duration // If it is not 0, the addresses get this lifetime. It has whole seconds, as the kernel's has.
 	Announce    bool          // Tell the neighbours that the addresses are here.
 	DropAddress bool
 
-	Idle time.Duration // The next Step may wait so long, unless a fact changes. With 0 it is due as usual.
+	Idle time.Duration // How long the next Step may wait, unless a fact changes. With 0 it is due after the usual period.
 }

@@ -6,22 +6,23 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// This file decides what follows a failure of the service on this node.
+// This file decides what happens after the service has failed on this node.
 //
-// Promoters agree on nothing with each other. But a node pauses after a failure, so the others get their turn. If the service has
-// come back twice without having worked anywhere, they are no better, and each further move would only cost time.
+// Promoters do not negotiate, but a node backs off after a failure, so the other nodes get their turn. If the service
+// has returned to this node twice without having worked anywhere, the other nodes are no better, and further failovers
+// would only cost time.
 
-// maxFailovers is the failure in a row at which a node keeps the service.
+// maxFailovers is the number of consecutive failures at which a node keeps the service, and retries it in place.
 const maxFailovers = 3
 
-// failureState counts the failures since there was last a reason to hope for another node.
+// failureState counts the failures since there was last a reason to expect another node to do better.
 type failureState struct {
 	count        int
 	fitPeers     int
-	retryAt      time.Duration // The service has failed and stays, and is tried again then. It is 0 otherwise.
-	failed       Condition     // What has made the running service fail, until that has been dealt with.
+	retryAt      time.Duration // When the failed service is retried on this node, or 0.
+	failed       Condition     // What has made the running service fail, until the failure has been handled.
 	isRestart    bool          // The stop that is under way is followed by a start on this node.
-	healthySince time.Duration // Since then the service has run without a sign of trouble.
+	healthySince time.Duration // Since when the service has run without any sign of trouble.
 	knowsPeers   bool
 }
 
@@ -33,11 +34,11 @@ func (m *Machine) FailsEverywhere() bool {
 // AwaitsRetry reports whether the service does not work, and waits on this node for its next try.
 func (m *Machine) AwaitsRetry() bool { return m.failureState.retryAt != 0 }
 
-// MarkFailsEverywhere takes over from an earlier promoter that the service fails everywhere.
+// MarkFailsEverywhere restores the previous promoter's finding that the service fails on every node.
 func (m *Machine) MarkFailsEverywhere() { m.failureState.count = maxFailovers }
 
-// Fail gives the service to another node, because one of its parts has failed. If it fails everywhere, it stays, and what
-// still works of it is left running until the next try.
+// Fail stops the service because one of its parts has failed, so that another node can take it over. If it fails on
+// every node, it stays here instead, and the parts that still work keep running until the retry.
 func (m *Machine) Fail(now time.Duration, why string) {
 	if m.Phase == Standby || m.Phase >= Halting || m.AwaitsRetry() {
 		return
@@ -56,10 +57,11 @@ func (m *Machine) failurePause() time.Duration {
 	return pause.Backoff{First: firstFailurePause, Max: lastFailurePause}.Delay(m.failureState.count - 1)
 }
 
-// ForgetFailures makes the earlier failures of the service count no more.
+// ForgetFailures resets the failure counts.
 func (m *Machine) ForgetFailures() { m.Failures, m.Failure, m.failureState.count = 0, "", 0 }
 
-// observeFailures lets the service move again when an administrator steps in, or when another node has become fit.
+// observeFailures allows failovers again when an administrator intervenes, or when another node has become eligible. It
+// also tracks how long the service has been healthy.
 func (m *Machine) observeFailures(f *Facts) {
 	t := &m.failureState
 	if f.Intent != Compete {
@@ -76,7 +78,7 @@ func (m *Machine) observeFailures(f *Facts) {
 	}
 }
 
-// retry ends the pause of a service that has stayed after its failure.
+// retry restarts a failed service in place once its backoff has expired, or stops it if it may fail over again.
 func (m *Machine) retry(f *Facts) {
 	t, c := &m.failureState, f.Condition
 	switch {

@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// This file decides how long a promoter may rest. During a rest it takes a step only when one of its Facts has changed.
-// It rests only where no rule waits for a time, so a start, a stop and a fail-over never depend on an event alone.
+// This file decides how long a promoter may idle. An idle promoter takes a step only when one of its Facts has changed.
+// It idles only while no rule is waiting for a timer, so a start, a stop or a failover never depends on an event alone.
 
 const (
-	// Forever is the rest of a promoter that has nothing to do until a fact changes.
+	// Forever is the idle time of a promoter that has nothing to do until a fact changes.
 	Forever = time.Duration(math.MaxInt64)
 
-	// maxIdle is how often a Primary without addresses has its majority asked. It comes out of confirmTimeout. It
-	// has to be well below the ten seconds after which the peers stop watching a Primary that has asked for no lease, or
-	// a fail-over would wait for ping-int.
+	// maxIdle is the interval at which a Primary without addresses asks its majority for a lease. It counts against
+	// confirmTimeout. It has to be well below the ten seconds after which the peers stop monitoring a Primary that has
+	// asked for no lease, or a failover would have to wait for ping-int.
 	maxIdle = 5 * time.Second
 	// renewalPause is a little more than the age at which the daemon asks for a new lease.
 	renewalPause = 550 * time.Millisecond
 )
 
-// idleTime returns Decision.Rest. lastStep is the time of the step before this one.
+// idleTime returns Decision.Idle. lastStep is the time of the previous step.
 func (m *Machine) idleTime(f *Facts, lastStep time.Duration) time.Duration {
 	r := f.Resource
 	switch {
@@ -31,11 +31,11 @@ func (m *Machine) idleTime(f *Facts, lastStep time.Duration) time.Duration {
 	case !m.runsWell(f):
 		return 0
 	case f.HasAddresses:
-		if m.address.expires < r.ConfirmedAt+addressTTL.Truncate(time.Second) { // The last lease has not given them all that it can.
+		if m.address.expires < r.ConfirmedAt+addressTTL.Truncate(time.Second) { // The addresses do not have their full lifetime from the last lease yet.
 			return 0
 		}
 		return max(r.ConfirmedAt+renewalPause-f.Now, 0)
-	case r.ConfirmedAt < lastStep-leaseTime: // The question of the last step has no answer.
+	case r.ConfirmedAt < lastStep-leaseTime: // The lease request of the previous step is unanswered.
 		return 0
 	}
 	return maxIdle
@@ -58,14 +58,15 @@ func (m *Machine) runsWell(f *Facts) bool {
 	return m.Phase == Running && isOnlyPrimary && f.Condition == (Condition{}) && !m.AwaitsRetry()
 }
 
-// endIdle makes up for the steps that a rest has left out, and returns when the last of them would have been.
+// endIdle updates the times that the steps skipped while idle would have updated, and returns when the last of those
+// steps would have run.
 func (m *Machine) endIdle(f *Facts) (watchedUntil time.Duration) {
 	watchedUntil = m.lastStep + min(m.idle, f.Now-m.lastStep)
 	if m.idle == 0 {
 		return watchedUntil
 	}
-	m.quorumAt = watchedUntil // Its loss would have ended the rest.
-	if f.Resource == nil {    // The answer to the last question went with the daemon.
+	m.quorumAt = watchedUntil // A loss of quorum would have woken the promoter.
+	if f.Resource == nil {    // The answer to the last lease request was lost with the daemon.
 		m.confirmedAt = max(m.confirmedAt, m.lastStep)
 	}
 	return watchedUntil

@@ -27,15 +27,15 @@ func (p Phase) String() string {
 // jobOf is the job that ends each phase.
 var jobOf = map[Phase]Job{Mounting: Mount, Launching: StartUnits, Halting: StopUnits, Unmounting: Unmount, Demoting: Demote}
 
-// Neither the data nor the address depend on these times: quorum fences the one, and its lifetime the other.
+// Safety does not depend on these times: quorum fences the data, and the lifetime fences the address.
 const (
-	// quorumGrace lets a Primary sit out the upgrade of a peer that it needs, and a short outage of the network.
+	// quorumGrace lets a Primary ride out the upgrade of a peer that it needs for quorum, and a short network outage.
 	quorumGrace = 5 * time.Second
 	// confirmTimeout is longer than the 20 seconds for which the peers wait for a daemon that is being upgraded.
 	confirmTimeout = 30 * time.Second
 
-	// busyVolumeGrace is how long a volume may stay open after its file system has been written out and unmounted. What has
-	// it open then is out of the promoter's reach, and a forced demotion loses nothing of the service.
+	// busyVolumeGrace is how long a volume may stay open after its file system has been synced and unmounted. Whatever
+	// still has it open is out of the promoter's reach, and a forced demotion loses none of the service's data.
 	busyVolumeGrace = 10 * time.Second
 
 	// hungStopGrace is how long programs may take to stop after their check or their file system has failed.
@@ -43,7 +43,7 @@ const (
 	killPause     = 5 * time.Second
 
 	stopRetryPause = time.Second
-	afterStopPause = time.Second     // After a stop. A move that has failed here is taken back meanwhile.
+	afterStopPause = time.Second     // After a stop. Meanwhile "urbdadm move" can take back a move that has failed here.
 	rebootPause    = 5 * time.Second // The forced demotion gets this long to end a stop that hangs.
 )
 
@@ -55,7 +55,7 @@ type Machine struct {
 	Failures int    // How often in a row the service has failed here.
 	Failure  string // The last of these errors.
 
-	job       Job           // It is under way.
+	job       Job           // The job that is under way.
 	jobError  string        // The last error of a job of this stop.
 	blockedAt time.Duration // When the demotion of this stop was first refused, or 0.
 	retryAt   time.Duration // No job of a stop begins before then.
@@ -64,7 +64,7 @@ type Machine struct {
 	isEvicted bool          // The holders have been killed since this node was last seen as Primary.
 
 	lastStep    time.Duration
-	idle        time.Duration // The rest that the last step has allowed.
+	idle        time.Duration // The idle time that the last step has allowed.
 	since       time.Duration // When the start, the run or the stop began.
 	upSince     time.Duration // Since then the daemon has shown the resource, or 0.
 	quorumAt    time.Duration // When the daemon last showed quorum, or showed nothing.
@@ -75,8 +75,8 @@ type Machine struct {
 	address      address
 }
 
-// Resume returns the Machine of a promoter that goes on in the phase of its predecessor. Each job may be repeated.
-// hasAddresses says that the kernel still has the addresses, in which case no other node has them.
+// Resume returns the Machine of a promoter that continues in the phase of its predecessor. Every job is idempotent.
+// hasAddresses is true if the kernel still has the addresses, in which case no other node has them.
 func Resume(now time.Duration, phase Phase, hasAddresses bool) Machine {
 	m := Machine{Phase: phase, lastStep: now, since: now, quorumAt: now, confirmedAt: now, standby: standby{since: now}}
 	if hasAddresses {
@@ -88,7 +88,8 @@ func Resume(now time.Duration, phase Phase, hasAddresses bool) Machine {
 // HasAddress reports whether the addresses are on this node.
 func (m *Machine) HasAddress(now time.Duration) bool { return m.address.isValid(now) }
 
-// Step decides what is due. It has to be called several times a second unless it allows a rest, and after each Done.
+// Step decides what is due. It has to be called several times a second unless Decision.Idle allows otherwise, and after
+// each Done.
 func (m *Machine) Step(f *Facts) (d Decision) {
 	lastStep := m.lastStep
 	m.observe(f)
@@ -112,7 +113,7 @@ func (m *Machine) Step(f *Facts) (d Decision) {
 	return d
 }
 
-// observe keeps the times from which the rules count.
+// observe updates the timestamps on which the rules depend.
 func (m *Machine) observe(f *Facts) {
 	r := f.Resource
 	hasStoodStill := f.Now-m.endIdle(f) > AddressWait
@@ -143,7 +144,7 @@ func (m *Machine) observe(f *Facts) {
 	m.lastStep = f.Now
 }
 
-// stepRun brings the service up and keeps it up.
+// stepRun starts the service and keeps it running.
 func (m *Machine) stepRun(f *Facts, d *Decision) {
 	if f.Intent == Freeze {
 		return
@@ -190,8 +191,8 @@ func (m *Machine) reasonToLeave(f *Facts) string {
 	return ""
 }
 
-// stepStop stops the service and gives the role up. It does not end before all of that is done, so a node with a stale
-// mount never starts the service again.
+// stepStop stops the service and demotes the node. The machine returns to Standby only when all of that is done, so a
+// node with a stale mount never starts the service again.
 func (m *Machine) stepStop(f *Facts, d *Decision) {
 	r, took := f.Resource, f.Now-m.since
 	if took >= f.StopTimeout {
@@ -206,7 +207,8 @@ func (m *Machine) stepStop(f *Facts, d *Decision) {
 	}
 	isBlocked := f.HasMounts && m.blockedAt != 0 && f.Now-m.blockedAt >= busyVolumeGrace
 	cannotEndInOrder := m.Stuck != "" || isBlocked || r != nil && r.IsReplaced || f.Now-m.quorumAt >= quorumGrace
-	// No program may outlast the role, because the next node starts its own. One that hangs would sit out the whole time-out.
+	// No program may outlast the role, because the next node starts its own. A hung program would otherwise use up the
+	// whole stop timeout.
 	mustEnd := cannotEndInOrder || r != nil && !r.IsPrimary || m.failureState.failed.NeedsRestart && took >= hungStopGrace
 	if m.job == StopUnits && mustEnd && f.Now >= m.killAt {
 		d.Kill, m.killAt = true, f.Now+killPause
@@ -241,7 +243,7 @@ func (m *Machine) Done(now time.Duration, err error) {
 		m.standby.retryAt = now + retryPause
 	case job == Promote:
 		m.Phase, m.standby = Mounting, standby{}
-	case job != jobOf[m.Phase]: // The start was given up meanwhile.
+	case job != jobOf[m.Phase]: // The start was abandoned meanwhile.
 	case err != nil && m.Phase < Halting:
 		m.Fail(now, err.Error())
 	case err != nil:

@@ -2,28 +2,28 @@ package rules
 
 import "time"
 
-// This file decides when a node that does not run the service tries to get it.
+// This file decides when a node that does not run the service tries to become Primary.
 
 const (
-	rankPause     = 250 * time.Millisecond // It keeps two equal nodes from asking for the same votes at once.
+	rankPause     = 250 * time.Millisecond // Keeps two equal nodes from asking for the same votes at once.
 	disklessPause = 3 * time.Second        // A node with a disk has had several tries by then.
 	retryPause    = 300 * time.Millisecond // After a promotion that was refused.
-	connectGrace  = 5 * time.Second        // After a boot. A disk that was forced meanwhile has connected by then, if it can.
+	connectGrace  = 5 * time.Second        // After a boot. A node that was promoted by force meanwhile has connected by then, if it can.
 
-	// After a failure of the service a node waits for firstFailurePause, and twice as long after each further one. The
-	// pause counts from when it has let the service go, so a node whose failures lie further back tries next.
+	// After a failure of the service a node backs off for firstFailurePause, and twice as long after each further
+	// failure. The backoff counts from the node's demotion, so the node whose failures are oldest tries next.
 	firstFailurePause = 2 * time.Second
 	lastFailurePause  = 128 * time.Second
 
-	// A node forgets its failures when the service has run on it for stableHere. Of a peer it knows only the role, and a
-	// start may take long to fail.
+	// A node forgets its failures when the service has run on it for stableHere, or on a peer for stableElsewhere. The
+	// latter is longer because a node sees only the peer's role, and a start may take long to fail.
 	stableHere      = time.Minute
 	stableElsewhere = 5 * time.Minute
 )
 
 // standby is what a node has seen of the Primaries.
 type standby struct {
-	since     time.Duration // When this node has let the service go, or its promoter has started.
+	since     time.Duration // When this node was demoted, or its promoter started.
 	freeSince time.Duration // Since then this node could be promoted, or 0.
 	retryAt   time.Duration
 
@@ -70,7 +70,7 @@ func (m *Machine) watchPrimary(f *Facts) {
 	}
 }
 
-// startDelay returns how long this node lets fitter ones go first.
+// startDelay returns how long this node waits, so that more suitable nodes try first.
 func startDelay(f *Facts) time.Duration {
 	r := f.Resource
 	if f.Intent == Take {
@@ -83,7 +83,7 @@ func startDelay(f *Facts) time.Duration {
 	return pause
 }
 
-// backoffEnd returns the end of the pause that this node's failures have earned it.
+// backoffEnd returns when the backoff from this node's failures ends.
 func (m *Machine) backoffEnd(f *Facts) time.Duration {
 	isFailOver := f.Resource.PrimaryIsLost && m.standby.primary != "" // The service has not failed, so earlier failures do not delay it.
 	if m.failureState.count == 0 || isFailOver || f.Intent == Take {
