@@ -156,7 +156,7 @@ func (j *Job) knownDestination(near *node) (_ *farcopy.SavedDestination, isRepea
 	return nil, false
 }
 
-// findTarget chooses the destination, and spells it so that it means the same on every node. A folder or a
+// findDestination chooses the destination, and spells it so that it means the same on every node. A folder or a
 // repository that the command names without a host is on this node, and such a folder of a schedule is on near.
 func (j *Job) findDestination(near *node) (err error) {
 	j.saved, j.isRepeated = j.knownDestination(near)

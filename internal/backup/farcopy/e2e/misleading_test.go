@@ -38,16 +38,16 @@ func (w *storm) wrongClocks() []trouble {
 		{"the sender's clock jumps", isOvercome, func() func() { return w.setClocks(w.secondarySender()) }},
 		{"each machine's clock jumps", isOvercome, func() func() { return w.setClocks(w.alpha, w.beta, w.gamma, w.far) }},
 		{"the sender's clock is wrong, and then nobody sends", isBorne, func() func() {
-			mend := w.setClocks(w.secondarySender())
+			revert := w.setClocks(w.secondarySender())
 			awaitState(w.t, w.primary)
 			resume := w.withoutViews()
-			return func() { mend(); resume() }
+			return func() { revert(); resume() }
 		}},
 		{"the units start with wrong clocks, and nobody sends", isBorne, func() func() {
 			resume := w.withoutViews()
-			mend := w.setClocks(w.cluster...)
+			revert := w.setClocks(w.cluster...)
 			w.cluster.Each(func(m *servicelab.Machine) { m.Sh("systemctl restart urbd-backup@demo") })
-			return func() { mend(); resume() }
+			return func() { revert(); resume() }
 		}},
 	}
 }

@@ -103,7 +103,7 @@ func newStorm(t *testing.T, s site, primary *servicelab.Machine, setUp string) *
 func (w *storm) round(tr trouble) {
 	began := time.Now()
 	w.t.Logf("%s: %s", began.Format(time.TimeOnly), tr.name)
-	mend := tr.cause()
+	revert := tr.cause()
 	w.changed = time.Now()
 	switch tr.effect {
 	case isFound:
@@ -113,7 +113,7 @@ func (w *storm) round(tr trouble) {
 	case isBorne:
 		w.evaluateUntil("some time has passed", w.cluster, func(verdict) bool { return time.Since(w.changed) > 20*time.Second })
 	}
-	mend()
+	revert()
 	w.changed = time.Now()
 	w.evaluateUntil("the backup is good again", w.cluster, w.isGoodAgain)
 	w.counts[tr.name]++

@@ -26,7 +26,7 @@ const (
 type trouble struct {
 	name   string
 	effect effect
-	cause  func() (mend func())
+	cause  func() (revert func())
 }
 
 func (w *storm) check(err error) {
@@ -37,10 +37,10 @@ func (w *storm) check(err error) {
 }
 
 // onFar returns the cause of a trouble that two scripts bring about and end.
-func (w *storm) onFar(cause, mend string) func() func() {
+func (w *storm) onFar(cause, revert string) func() func() {
 	return func() func() {
 		w.far.Sh(cause)
-		return func() { w.far.Sh(mend) }
+		return func() { w.far.Sh(revert) }
 	}
 }
 
@@ -67,7 +67,7 @@ func (w *storm) loseFolder() func() {
 }
 
 // withoutViews keeps the senders from making backups, by leaving them no room for a view.
-func (w *storm) withoutViews() (mend func()) {
+func (w *storm) withoutViews() (revert func()) {
 	const scratch = "/var/tmp"
 	senders := servicelab.Machines{w.alpha, w.beta}
 	senders.Each(func(m *servicelab.Machine) { m.Sh("until mount -o remount,ro " + scratch + "; do sleep 0.05; done") })
@@ -75,12 +75,12 @@ func (w *storm) withoutViews() (mend func()) {
 }
 
 // deleteLayers keeps the senders from healing.
-func (w *storm) deleteLayers() (mend func()) {
+func (w *storm) deleteLayers() (revert func()) {
 	w.whileNobodySends(func() {
-		mend = w.withoutViews()
+		revert = w.withoutViews()
 		w.far.Sh("rm /srv/backup/layers/*.qcow2")
 	})
-	return mend
+	return revert
 }
 
 // whileNobodySends is for damage that a sender would overwrite at once, or would not know of when it ends.
@@ -192,11 +192,11 @@ func (w *storm) secondarySender() *servicelab.Machine {
 	return sender
 }
 
-func (w *storm) onSender(cause, mend string) func() func() {
+func (w *storm) onSender(cause, revert string) func() func() {
 	return func() func() {
 		m := w.secondarySender()
 		m.Sh(cause)
-		return func() { m.Sh(mend); w.cluster.AwaitWhole(demo) }
+		return func() { m.Sh(revert); w.cluster.AwaitWhole(demo) }
 	}
 }
 
