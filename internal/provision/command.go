@@ -26,6 +26,7 @@ func ShowLeftovers(w io.Writer, l *protocol.Leftovers, node string) {
 	}
 }
 
+// ShowNotes prints the notes of an agent, one per line.
 func ShowNotes(out io.Writer, notes []string) {
 	for _, note := range notes {
 		fmt.Fprintln(out, note)
@@ -48,6 +49,8 @@ type Streams struct {
 	Out, Err io.Writer
 }
 
+// Unchanged adds to an error that the command has changed nothing.
 func Unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
 
+// Confirmed asks whether to carry the plan out, and reports the answer.
 func Confirmed(std Streams) bool { return terminal.Confirmed(std.In, std.Out) }

@@ -59,6 +59,7 @@ func Stamp(seed, node string) uint64 {
 // assumedSpeed is the bytes per second by which the plan estimates a disk that has to write its zeroes.
 const assumedSpeed = 200e6
 
+// SlowZeroesText is the line of a plan that estimates how long a disk takes to write its zeroes.
 func SlowZeroesText(disk, node string, bytes uint64) string {
 	takes := max(time.Duration(float64(bytes)/assumedSpeed)*time.Second, time.Second)
 	return fmt.Sprintf("%s of %s may have to write each of its zeroes. That takes %v at %.0f MB/s.", disk, node, takes, assumedSpeed/1e6)

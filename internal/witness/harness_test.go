@@ -59,7 +59,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// demo describes a pair with node-ids 0 and 1. Its time-outs are so long that a test need not answer pings.
+// demo describes a pair with node-ids 0 and 1. Its timeouts are so long that a test need not answer pings.
 func demo(volumes ...uint16) *link.Resource {
 	r := &link.Resource{Name: "demo", Witness: 2, Servers: 0b11, Options: link.Options{Quorum: -1, TwoPCTimeout: 600},
 		Net: link.Net{Protocol: 3, Timeout: 600, PingInt: 120, PingTimeout: 300}}

@@ -40,7 +40,7 @@ func typeAdvice(t *testing.T, n *native.Node, f health.Finding, replacements ...
 	n.Shell(strings.NewReplacer(replacements...).Replace(command))
 }
 
-// The Primary's disk rots. Whichever node is asked, the advice keeps the data of the two good disks.
+// The Primary's disk has corrupt blocks. Whichever node is asked, the advice keeps the data of the two good disks.
 func TestCorruptPrimaryIsOutvoted(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 4, Net: "verify-alg sha256;", More: majority, LastingVotes: true})
 	a := c.Nodes[0]

@@ -349,7 +349,7 @@ func TestWithoutFaultsAllIsToldOnce(t *testing.T) {
 		w := newWorld(1 + r.IntN(4))
 		w.checkAllIsTold(t, seed, w.storm(r, func(*node) {}))
 		for i, d := range w.got {
-			// The same news come again only for a new spell, which is a calm away.
+			// The same alert comes again only for a new episode, after at least the clear delay.
 			if slices.ContainsFunc(w.got[:i], func(old delivery) bool {
 				return old.Topic == d.Topic && old.Level == d.Level && old.Change.IsEnd() == d.Change.IsEnd() && old.Count == d.Count &&
 					(d.Count > 0 || d.when-old.when <= firstClearDelay*period)

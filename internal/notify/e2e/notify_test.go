@@ -35,7 +35,7 @@ type inbox struct {
 	refuses atomic.Bool
 
 	mu  sync.Mutex
-	got []string // Each piece of news, as "NODE: CHANGE KIND ABOUT", or else the subject.
+	got []string // Each alert, as "NODE: CHANGE KIND ABOUT", or else the subject.
 }
 
 func (b *inbox) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -65,7 +65,7 @@ func (b *inbox) listen(m *servicelab.Machine) {
 	b.t.Cleanup(func() { _ = server.Close() })
 }
 
-// with returns the news that have a text.
+// with returns the alerts that have a text.
 func (b *inbox) with(text string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -97,7 +97,7 @@ func says(t *testing.T, m *servicelab.Machine, script string, code int, want str
 	})
 }
 
-// awaitBook waits until the entry of a topic has a key, in the book that a machine has in a folder.
+// awaitBook waits until the entry of a topic has a key, in the state file that a machine has in a folder.
 func awaitBook(t *testing.T, m *servicelab.Machine, folder, topic, key string) {
 	t.Helper()
 	lab.Eventually(t, timeout, m.Name+": the book in "+folder, func() error {

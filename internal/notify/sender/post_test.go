@@ -179,7 +179,7 @@ func TestHealthchecksIsDownWhileAnyFindingLasts(t *testing.T) {
 	alpha := &Sender{Node: "alpha", Period: time.Hour, Path: "/dev/null/book"}
 	beta := &Sender{Node: "beta", Period: time.Hour, Path: "/dev/null/book"}
 	alpha.Ask = func(context.Context) []Peer { return []Peer{{"beta", beta.state}} }
-	// poll lets some periods pass with a look in each, and compares the pings of that time.
+	// poll lets some periods pass with a poll in each, and compares the pings of that time.
 	poll := func(teller *Sender, periods int, want string, topics ...string) {
 		t.Helper()
 		var seen alerts.Poll

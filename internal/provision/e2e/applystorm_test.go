@@ -24,10 +24,11 @@ type applyStorm struct {
 }
 
 // TestApplyStorm has apply give a cluster under load random nodes and disks. It kills the command at any moment or
-// breaks its ssh, and repeats it from any node, at times with another wish. URBD_STORM has the seconds of a long run.
+// breaks its ssh, and repeats it from any node, at times with other wanted nodes. URBD_STORM has the seconds of a long
+// run.
 //
-// The test fails if a run is refused, if the load sees an error or waits for 8 seconds, if the Primary loses quorum, if the
-// record ends, or if a disk lacks an answered write. No node, link or disk breaks while the command runs.
+// The test fails if a run is refused, if the load sees an error or waits for 8 seconds, if the Primary loses quorum, if
+// the record ends, or if a disk lacks an answered write. No node, link or disk breaks while the command runs.
 func TestApplyStorm(t *testing.T) {
 	seed, rounds, end := uint64(1), 2, time.Now()
 	if text := os.Getenv("URBD_STORM"); text != "" {

@@ -25,7 +25,7 @@ func expectBlock(t *testing.T, n *native.Node, at int64, want []byte) {
 	expectEqual(t, "the corrupt block", got, want)
 }
 
-// Nobody has read the rotten blocks when the disk with the only good copy goes.
+// Nobody has read the corrupt blocks when the disk with the only good copy goes.
 func TestApply_RepairsFromTheDiskThatGoes(t *testing.T) {
 	w := newWorkshop(t, "alpha:/dev/sdb beta:/dev/sdb gamma:/dev/sdb", "alpha", "beta", "gamma")
 	alpha, beta := w.Nodes[0], w.Nodes[1]
@@ -41,7 +41,7 @@ func TestApply_RepairsFromTheDiskThatGoes(t *testing.T) {
 	expectBlock(t, alpha, 2*mib, data)
 }
 
-// Without a Primary nothing is mended. The rotten disk itself may go, and so may a dead one.
+// Without a Primary nothing is repaired. The corrupt disk itself may go, and so may a dead one.
 func TestApply_KeepsTheLastGoodCopy(t *testing.T) {
 	w := newWorkshop(t, "alpha:/dev/sdb beta:/dev/sdb", "alpha", "beta")
 	alpha, beta := w.Nodes[0], w.Nodes[1]

@@ -41,7 +41,8 @@ func TestApply_ChecksTheServiceFirstAndHandsOnTheBackup(t *testing.T) {
 	refused(alpha, "urbdadm apply demo --yes", "allow-two-primaries")
 	alpha.Sh("cp /run/saved " + resourceFile + "; urbdadm apply demo --yes")
 
-	// A rollback stores a state, and begins further generations. So that of the state is none of the newest two.
+	// A rollback stores a backup, and begins further generations. So the generation of that backup is neither of the
+	// newest two.
 	alpha.Sh("urbdadm snapshot demo first")
 	alpha.CutPower()
 	beta.Sh("ip route add unreachable " + alpha.Addr) // ssh gives up at once.

@@ -81,7 +81,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 		t.Errorf("the old folder was\n%sand is now\n%s", folderBefore, after)
 	}
 
-	// A plain init knows nothing of the state, so restore has to make the room.
+	// A plain init knows nothing of the backup, so restore has to make the room.
 	alpha.Run("urbdadm", "destroy", "demo", "--yes")
 	alpha.Run(strings.Fields("urbdadm " + nodes + "--overwrite alpha --overwrite beta --yes")...)
 	copy(want[0], noise(0, mib))
@@ -93,7 +93,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	alpha.Run(strings.Fields("urbdadm apply demo alpha:/dev/sdb beta:/dev/sdc gamma:none delta:none --overwrite beta --yes")...)
 	expectEqual(t, "the new disk of beta", stored(t, beta.Disk(1), size), want[0])
 
-	// With --data-only no option of the state is taken over.
+	// With --data-only no option of the backup is taken over.
 	alpha.Run("urbdadm", "destroy", "demo", "--yes")
 	beta.Run("dd", "if=/dev/zero", "of=/dev/sdb", "bs=1M", "count=32", "conv=fsync") // The disk that was replaced has kept its meta data.
 	both := "urbdadm init demo alpha:/dev/sdb beta:/dev/sdb alpha:/dev/sdc beta:/dev/sdc --overwrite alpha --overwrite beta --yes --from gamma:/var/backups/"
@@ -101,7 +101,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	expectData(beta, 2)
 	beta.Fails("grep", "-e", "ko-count 9", "-e", "notify", resourceFile)
 
-	// A pair starts anew with the options of the state, and with a witness.
+	// A pair starts anew with the options of the backup, and with a witness.
 	alpha.Run("urbdadm", "destroy", "demo", "--yes")
 	_, token := startWitness(gamma.Node, "witness")
 	expectText(t, alpha.Run(strings.Fields(both+"old --witness gamma --token "+token)...), "is the third vote", "demo is set up, and has the backup")
@@ -109,7 +109,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	expectText(t, string(contentOf(t, beta, resourceFile)), "ko-count 9;", "quorum majority")
 	awaitThirdVote(t, beta)
 
-	// A block that has rotted is never served.
+	// A corrupt block is never served.
 	for layer := range strings.FieldsSeq(gamma.Run("sh", "-c", "ls /var/backups/old/layers/*.qcow2")) {
 		if at := bytes.Index(contentOf(t, gamma, layer), want[0][:4096]); at >= 0 {
 			gamma.Run("dd", "if=/dev/urandom", "of="+layer, "bs=4K", fmt.Sprint("seek=", at/4096), "count=1", "conv=notrunc")

@@ -16,7 +16,7 @@ import (
 // longestWait is how long the load may be without an answer while a cluster is changed. A node that dies costs 2 seconds.
 const longestWait = 8 * time.Second
 
-// workshop is a resource from init that is changed under load. It judges what the load sees, and what is left.
+// workshop is a resource from init that is changed under load. It checks what the load sees, and what is left.
 type workshop struct {
 	*reader
 	primary *native.Node

@@ -20,6 +20,7 @@ type Node struct {
 	protocol.Inspection
 }
 
+// Do asks the agent of the machine to perform a step of apply or destroy.
 func (p *Node) Do(s protocol.Step, q protocol.ChangeRequest) (*protocol.ChangeReply, error) {
 	r, err := p.Session.Call(protocol.Request{Step: s, Change: &q})
 	if err != nil {
@@ -55,8 +56,10 @@ func (p *Node) PeerNames(fits func(*control.Connection) bool) (names []string) {
 	return names
 }
 
+// AnyConnection is the filter for PeerNames that accepts every peer.
 func AnyConnection(*control.Connection) bool { return true }
 
+// IsConnected is the filter for PeerNames that accepts the connected peers.
 func IsConnected(c *control.Connection) bool { return c.Info.State == genl.Connected }
 
 // WitnessConnection returns the connection of the machine's daemon to a witness, or nil.

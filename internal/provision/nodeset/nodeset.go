@@ -90,6 +90,7 @@ func (c *Set) Discover(nodes []*provision.Node) error {
 	return nil
 }
 
+// FindLead sets Lead to this machine if it has the resource, and otherwise to a contacted machine that has it.
 func (c *Set) FindLead() error {
 	here, err := os.Hostname()
 	if err != nil {

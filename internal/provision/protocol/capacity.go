@@ -51,6 +51,7 @@ func (d *DiskLayout) Capacity() uint64 {
 	return cmp.Or(d.Checksums.DataCapacity(d.Shape()), d.MaxCapacity())
 }
 
+// InUseError refuses a disk that something else has claimed.
 func InUseError(path string) error {
 	return fmt.Errorf("%s is in use: it or one of its partitions is mounted, or held by LVM, RAID or another program. 'lsblk %[1]s' shows that. Release it, or choose another disk", path)
 }
@@ -66,6 +67,7 @@ func FitShape(s md.Shape, need uint64) md.Shape {
 	return s
 }
 
+// DataCapacity returns the bytes for data beside meta data of a shape, or 0 if the shape is not valid.
 func DataCapacity(s md.Shape) uint64 {
 	l, err := s.Layout()
 	if err != nil {

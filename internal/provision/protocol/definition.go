@@ -100,6 +100,7 @@ func WitnessConnection(r *control.Resource) *control.Connection {
 	return nil
 }
 
+// HasName reports whether one of names is the same machine as name.
 func HasName(names []string, name string) bool {
 	return slices.ContainsFunc(names, func(n string) bool { return SameName(n, name) })
 }

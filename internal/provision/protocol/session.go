@@ -9,6 +9,7 @@ import (
 // Session is the connection to the agent of one node.
 type Session struct{ *remote.Session }
 
+// Open starts the agent on a host.
 func Open(host string, stderr io.Writer) (*Session, error) {
 	s, err := remote.Open(host, remote.Provision, stderr)
 	if err != nil {

@@ -23,7 +23,7 @@ type machine struct {
 	excluded bool            // It has left a Primary in order.
 }
 
-// world is the machines of a cluster, and a wish.
+// world is the machines of a cluster, and the wanted nodes.
 type world struct {
 	machines   map[string]*machine
 	voters     map[string]bool // The disks that have been met and not forgotten.

@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// These are the control groups of the parts that a service keeps at work. systemd answers the promoters.
+// These are the control groups of the parts that a service keeps busy. systemd answers the promoters.
 const (
 	promoters = `system.slice/system-urbd\x2dpromoter.slice`
 	daemon    = "system.slice/urbd.service"
@@ -147,7 +147,7 @@ func failOver(b *testing.B, programs string) (toMount, toAddress time.Duration) 
 		old, next := all[round%2], all[1-round%2]
 		all.AwaitWhole(db)
 		old.AwaitPhase(db, servicefile.Running)
-		time.Sleep(5 * time.Second) // The promoters rest by then.
+		time.Sleep(5 * time.Second) // The promoters are idle by then.
 		cut, cutSinceBoot := time.Now(), servicefile.Now()
 		old.CutPower()
 		next.AwaitPhase(db, servicefile.Running)

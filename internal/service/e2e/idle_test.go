@@ -34,7 +34,7 @@ func awaitRest(t *testing.T, m *servicelab.Machine) {
 	})
 }
 
-// Each change comes while the promoter rests, and reaches it by one kind of event.
+// Each change comes while the promoter is idle, and reaches it by one kind of event.
 func TestEventsEndARest(t *testing.T) {
 	if !*rests {
 		t.Skip("run: make long JOB=service-rests")

@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// mapperStandIn is cryptsetup for a machine without a device mapper. The real program judges the header and the key. The
-// mapping is only a link to the volume, so the file system lies in clear text behind the header.
+// mapperStandIn is cryptsetup for a machine without a device mapper. The real program checks the header and the key.
+// The mapping is only a link to the volume, so the file system lies in clear text behind the header.
 const mapperStandIn = `#!/bin/sh -e
 case "$*" in
 "open --type luks --key-file "*)

@@ -105,7 +105,7 @@ func awaitAdm(t *testing.T, n *native.Node, verb string, status int, words ...st
 	})
 }
 
-// Each of these troubles leaves one server connected to all, and would show only in a fail-over.
+// Each of these troubles leaves one server connected to all, and would show only in a failover.
 func TestVoteThatWouldBeOfNoUse(t *testing.T) {
 	p := newPair(t, native.Options{LastingVotes: true})
 	p.Up()

@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A sleeper is a node whose promoter takes a step only when its rest is over, or when a fact has changed. Its daemon asks
-// for a lease only in a step, and shows the answer in the next one.
+// A sleeper is a node whose promoter takes a step only when its idle time is over, or when a fact has changed. Its
+// daemon asks for a lease only in a step, and shows the answer in the next one.
 type sleeper struct {
 	*node
 	steps   int
@@ -91,8 +91,8 @@ func TestAddressOutlastsTheRests(t *testing.T) {
 	}
 }
 
-// A fault hits a Primary at any moment of its rest. It stops the service no later than one that never rests, and still sits
-// out an upgrade of its daemon, which may take 20 seconds.
+// A fault hits a Primary at any moment while it is idle. It stops the service no later than one that never idles, and
+// still sits out an upgrade of its daemon, which may take 20 seconds.
 func TestIdleKeepsTheTimeoutsOfAPrimary(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault       func(*sleeper)

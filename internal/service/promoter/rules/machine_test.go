@@ -353,7 +353,7 @@ func TestABootWaitsForAnUnmetDisk(t *testing.T) {
 		t.Errorf("the node is promoted after %v", took)
 	}
 
-	// A disk that has been away since the boot does not delay a later fail-over.
+	// A disk that has been away since the boot does not delay a later failover.
 	n = newNode()
 	n.resource.HasUnmetDisk, n.resource.MayPromote = true, false
 	n.run(time.Minute)
