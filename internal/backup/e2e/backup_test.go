@@ -35,7 +35,7 @@ func TestBackup_StoresOnlyChanges(t *testing.T) {
 		write(t, c, 0, int64(i)*mib, noise(byte(1+i), 2*block))
 		round.before()
 		c.InSync()
-		adm(t, round.sender, "", "backup r0 "+folder, 0, round.read, "stored 8", "KiB. Backups")
+		adm(t, round.sender, "", "backup r0 "+folder, 0, round.read, "stored 8", "KiB. States")
 		expectNewest(t, beta, folder, contentOf(t, c, 0))
 	}
 	adm(t, beta, "", "backup --check r0 "+folder+" --state 6", 0, "every block")
@@ -45,7 +45,7 @@ func TestBackup_StoresOnlyChanges(t *testing.T) {
 	adm(t, beta, "", "--dry-run backup r0 "+folder+" --keep-monthly 12", 0, before[1].Name, before[2].Name)
 	adm(t, beta, "no\n", "backup r0 "+folder+" --keep-monthly 12", 1, before[2].Name, "nothing was changed")
 	adm(t, beta, "", "backup --pin 5 "+folder, 0, "is pinned")
-	adm(t, beta, "yes\n", "backup --prune "+folder+" --keep-last 1", 0, before[1].Name, "Backups in the folder: 2.")
+	adm(t, beta, "yes\n", "backup --prune "+folder+" --keep-last 1", 0, before[1].Name, "States in the folder: 2.")
 	// A damaged catalog is refused, and made again.
 	beta.Run("sed", "-i", `s/"states"/"stater"/`, folder+"/catalog.json")
 	adm(t, beta, "", "backup r0 "+folder, 2, "catalog.json cannot be used", "--repair")
@@ -77,7 +77,7 @@ func fillAndFree(t *testing.T, c *native.Cluster) {
 	write(t, c, 0, 2*mib, noise(22, 2*mib))
 	adm(t, beta, "", line, 1, "no space left", "--prune")
 	beta.Shell("! cat /dev/zero > " + disk + "/other")
-	adm(t, beta, "", "backup --prune "+disk+"/r0 --keep-last 1 --yes", 0, "Backups in the folder: 1.")
+	adm(t, beta, "", "backup --prune "+disk+"/r0 --keep-last 1 --yes", 0, "States in the folder: 1.")
 	beta.Run("rm", disk+"/other")
 	adm(t, beta, "", line, 0, "stored 2")
 	adm(t, beta, "", "backup --check "+disk+"/r0", 0)
@@ -161,6 +161,6 @@ func TestBackup_RepeatedAfterKills(t *testing.T) {
 	if kills < 4 {
 		t.Errorf("only %d backups were killed", kills)
 	}
-	adm(t, beta, "", line, 0, "Backups in the folder: 1.")
+	adm(t, beta, "", line, 0, "States in the folder: 1.")
 	expectNewest(t, beta, folder, contentOf(t, c, 0))
 }

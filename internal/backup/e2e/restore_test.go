@@ -142,7 +142,7 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	alpha.Fails(killedAt("fallocate", "1", from+disk+" --volume 1 --yes")...)
 	expectStart(t, disk, make([]byte, mib)) // Nothing finds a file system there.
 	adm(t, alpha, "", "health", 1, "to "+file+" has not ended", "to "+disk+" has not ended")
-	adm(t, beta, "", backUp, 0, "Backups in the folder: 2")
+	adm(t, beta, "", backUp, 0, "States in the folder: 2")
 	adm(t, alpha, "", from+file+" --volume 0 --yes", 0, "takes the same backup")
 	expectStart(t, file, want[0])
 	if left, _ := filepath.Glob(dir + "/*"); len(left) != 1 {
@@ -196,7 +196,7 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	beta.Run("urbdadm", "secondary", r0)
 	alpha.Run("urbdadm", "primary", r0)
 	expectVolumes(t, c, want)
-	adm(t, alpha, "", backUp, 0, "Backups in the folder: 1")
+	adm(t, alpha, "", backUp, 0, "States in the folder: 1")
 
 	alpha.Fails(killedAt("writev", "2", from+"r0 --yes")...)
 	lab.Eventually(t, timeout, "the end of the killed client", func() error {
@@ -206,7 +206,7 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	adm(t, beta, "", "restore --give-up r0 --yes", 1, "not the Primary")
 	adm(t, alpha, "no\n", "restore --give-up r0", 1, "count as consistent")
 	adm(t, alpha, "yes\n", "restore --give-up r0", 0, "is given up")
-	adm(t, beta, "", backUp, 0, "Backups in the folder: 1")
+	adm(t, beta, "", backUp, 0, "States in the folder: 1")
 	if text := alpha.Run("sh", "-c", "urbdadm health || true"); strings.Contains(text, "has not ended") {
 		t.Errorf("a restore is still remembered:\n%s", text)
 	}

@@ -89,7 +89,7 @@ func (c command) pruneFolder(ctx context.Context, o backup.Options) error {
 	if l, err = o.Destination.Maintain(ctx, backup.Maintenance{Retention: o.Retention, FreeSpace: true}, c.Err); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s is pruned. Backups in the %s: %d.\n", o.Destination, o.Destination.Kind(), len(l.Backups))
+	fmt.Fprintf(c.Out, "%s is pruned. States in the %s: %d.\n", o.Destination, o.Destination.Kind(), len(l.Backups))
 	return nil
 }
 

@@ -30,7 +30,7 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 	if o.Destination.Host != "" {
 		text += ", sent " + bytesOf(r.Sent)
 	}
-	fmt.Fprintf(c.Out, "%s. Backups in the %s: %d.\n", text, o.Destination.Kind(), r.Kept)
+	fmt.Fprintf(c.Out, "%s. States in the %s: %d.\n", text, o.Destination.Kind(), r.Kept)
 	if r.Warning != "" {
 		terminal.Labelled(c.Err, "warning", r.Warning+".")
 	}

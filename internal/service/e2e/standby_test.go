@@ -85,7 +85,7 @@ func TestStandbyAndHistory(t *testing.T) {
 	t.Log("No node starts the service on half of a restored volume.")
 	const restore = "urbdadm restore /srv/backup db --yes"
 	beta.Sh("urbdadm service db stop")
-	awaitMatch(t, beta, "urbdadm primary db; urbdadm backup db /srv/backup", "Backups in the folder")
+	awaitMatch(t, beta, "urbdadm primary db; urbdadm backup db /srv/backup", "States in the folder")
 	refused(t, beta, "strace -f -o /dev/null -e trace=writev -e inject=writev:signal=KILL:when=1 "+restore)
 	refused(t, alpha, "urbdadm service db resume", "has only a part")
 	awaitMatch(t, beta, "urbdadm secondary db; echo demoted", "^demoted")

@@ -79,7 +79,7 @@ func TestSnapshotAndRollback(t *testing.T) {
 		"stays until", "snapshot before-upgrade, whole")
 	expect(t, gamma.Sh(remove), "is deleted")
 	refused(t, gamma, remove, "has no snapshot")
-	expect(t, beta.Sh("urbdadm backup demo --prune"), "Backups in the folder: 3.")
+	expect(t, beta.Sh("urbdadm backup demo --prune"), "States in the folder: 3.")
 	expect(t, alpha.Sh("urbdadm service demo remove --yes; echo demo | urbdadm destroy demo"), "far:/srv/backup")
 	s.cluster.Each(func(m *servicelab.Machine) { m.Sh("! ls /var/lib/urbd/places/*") })
 }

@@ -123,7 +123,7 @@ func TestForgetThatRemovesNothingIsNoticed(t *testing.T) {
 	s.write(0, noise(1, block))
 	s.sh(backUp + " --keep-last 1")
 	s.put("trouble", `echo "$1" >>`+s.dir+`/runs; [ "$1" != forget ] || exit 0`)
-	s.sh(backUp, "has not removed", "Backups in the repository: 2.")
+	s.sh(backUp, "has not removed", "States in the repository: 2.")
 	s.exits(1, backUp+" --prune", "has not removed")
 	s.sh("! grep prune runs")
 }
@@ -170,7 +170,7 @@ func TestDamagedSettingsCostNothing(t *testing.T) {
 	s.write(0, noise(1, block))
 	s.put("trouble", `case "$*" in *urbd-data=*) [ -e `+s.dir+`/settings ] || ls `+s.dir+`/repo/snapshots/* >`+s.dir+`/settings;; esac`)
 	s.sh(backUp + " --keep-last 9; : >trouble; rm -f $(cat settings)")
-	s.sh(backUp+"; urbdadm backup --list $PLACE $KEYS", "Backups in the repository: 2.", "--keep-last 9")
+	s.sh(backUp+"; urbdadm backup --list $PLACE $KEYS", "States in the repository: 2.", "--keep-last 9")
 }
 
 // The packs of the note of the settings belong to no backup.

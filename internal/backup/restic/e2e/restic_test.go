@@ -30,7 +30,7 @@ func TestRepositoryLifecycle(t *testing.T) {
 	s.write(19*mib, bytes.Repeat([]byte("known-plain-text"), 32))
 	first := s.content()
 	s.sh("restic backup --quiet keys")
-	s.sh(backUp+" --keep-last 1", "Read everything", "stored 12 MiB", "Backups in the repository: 1.")
+	s.sh(backUp+" --keep-last 1", "Read everything", "stored 12 MiB", "States in the repository: 1.")
 
 	t.Log("A snapshot reads the one piece that has changed, and the name of the resource then stands for the place.")
 	s.write(mib, noise(2, block))
@@ -48,7 +48,7 @@ func TestRepositoryLifecycle(t *testing.T) {
 
 	t.Log("Without the notes everything is read, and nothing is new. The rule spares the snapshots, and what urbd has not made.")
 	s.sh("urbdadm down r0; urbdadm up r0; urbdadm wait-connect r0; urbdadm primary r0; urbdadm snapshot r0 before-rollback-1 --delete")
-	s.sh("urbdadm backup r0", "Read everything", "stored 0", "Backups in the repository: 2.")
+	s.sh("urbdadm backup r0", "Read everything", "stored 0", "States in the repository: 2.")
 	s.sh("urbdadm backup r0 --prune; urbdadm backup r0 --list; restic snapshots --path $PWD/keys", "snapshot good, whole", "1 snapshots")
 
 	t.Log("restic is the judge.")
@@ -109,7 +109,7 @@ func TestTroubles(t *testing.T) {
 
 	t.Log("A store that only appends gets its backups.")
 	s.put("trouble", `[ "$1" != forget ] || { echo Fatal: Access Denied >&2; exit 1; }`)
-	s.sh(backUp, "Access Denied", "Backups in the repository: 2.")
+	s.sh(backUp, "Access Denied", "States in the repository: 2.")
 	s.put("trouble", "")
 	s.sh("urbdadm restore $PLACE ./image $KEYS")
 	s.expectFile("image", s.content())
@@ -121,7 +121,7 @@ func TestTroubles(t *testing.T) {
 	s.exits(2, backUp, "would share the damaged data")
 	s.exits(2, backUp+" --repair", "has found errors")
 	s.sh(`cp saved $(ls -S repo/data/*/* | head -1); ` + backUp + " --repair")
-	s.sh(backUp+"; urbdadm backup --check $PLACE $KEYS", "Backups in the repository: 1.", "matches its hash")
+	s.sh(backUp+"; urbdadm backup --check $PLACE $KEYS", "States in the repository: 1.", "matches its hash")
 }
 
 // What 0.6 has stored has to open for ever. The sample has a snapshot that was pinned and unpinned, and a backup with a new retention policy.

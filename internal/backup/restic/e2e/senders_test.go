@@ -31,7 +31,7 @@ func TestAnotherSenderForgets(t *testing.T) {
 	t.Log("Its lock does not cost a backup all that it has read.")
 	s.put("trouble", `case "$*" in *urbd-state=*) echo >>`+s.dir+`/tries
 		[ $(wc -l <`+s.dir+`/tries) -gt 3 ] || { echo repository is already locked exclusively >&2; exit 1; };; esac`)
-	s.sh(backUp, "Waiting, because", "'restic unlock --remove-all'", "Backups in the repository: 1.")
+	s.sh(backUp, "Waiting, because", "'restic unlock --remove-all'", "States in the repository: 1.")
 
 	t.Log("Data that it forgets before their note are no snapshot.")
 	s.put("trouble", `case "$*" in *urbd-state=*) restic forget latest </dev/null;; esac`)
