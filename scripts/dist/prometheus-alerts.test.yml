@@ -144,7 +144,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: alpha, name: r0}
             exp_annotations:
-              summary: "The newest state of the backup of r0 is 20m 0s old."
+              summary: "The newest backup of r0 is 20m 0s old."
               description: "Run on alpha: urbdadm health --all-nodes r0"
       - {eval_time: 30m, alertname: UrbdResourceNeedsAttention}
       - {eval_time: 30m, alertname: UrbdBackupMissing}
@@ -154,7 +154,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: alpha, name: r1}
             exp_annotations:
-              summary: "alpha knows of no state of the backup of r1."
+              summary: "alpha knows of no backup of r1."
               description: "The first backup may still be under way. Run there: urbdadm health --all-nodes r1"
 
   - name: a scrub has repaired blocks

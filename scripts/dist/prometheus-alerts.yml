@@ -115,7 +115,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The newest state of the backup of {{ $labels.name }} is {{ $value | humanizeDuration }} old."
+          summary: "The newest backup of {{ $labels.name }} is {{ $value | humanizeDuration }} old."
           description: "Run on {{ $labels.instance }}: urbdadm health --all-nodes {{ $labels.name }}"
 
       - alert: UrbdBackupMissing
@@ -124,7 +124,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} knows of no state of the backup of {{ $labels.name }}."
+          summary: "{{ $labels.instance }} knows of no backup of {{ $labels.name }}."
           description: "The first backup may still be under way. Run there: urbdadm health --all-nodes {{ $labels.name }}"
 
       - alert: UrbdRefusedWrites
