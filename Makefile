@@ -48,10 +48,10 @@ UNITS := urbd-exporter.service urbd.service urbd@.service urbd-promoter@.service
 RULES := 59-urbd.rules 65-urbd.rules
 DRBD := $(if $(filter 1,$(DRBD_NAMES)),$(TOOLS:urbd%=drbd%))
 
-# The manual keeps the folders of the tree, so that its links lead somewhere.
+# The manual keeps the folders of the tree, so that its links work.
 MANUAL := README.md CHANGELOG.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md $(wildcard docs/*.md docs/internals/*.md)
 
-# What is installed, by name, so that it can be removed.
+# The installed files are listed by name, so that uninstall can remove them.
 INSTALLED = $(addprefix $(SBINDIR)/,$(PROGRAMS)) $(addprefix $(LIBDIR)/systemd/system/,$(UNITS)) \
 	$(addprefix $(LIBDIR)/udev/rules.d/,$(RULES)) $(LIBDIR)/modules-load.d/urbd.conf \
 	$(addprefix $(SHAREDIR)/man/man8/,$(PROGRAMS:=.8)) $(SHAREDIR)/man/man5/urbd.conf.5 \
@@ -111,7 +111,7 @@ image: ## an OCI image in out/image (ARCHES="amd64 arm64"; CSI=no leaves the CSI
 	@VERSION='$(VERSION)' ARCHES='$(ARCHES)' CSI='$(CSI)' scripts/dist/image/build
 
 .PHONY: demo
-demo: ## two nodes, file systems, a cut cable, a fail-over
+demo: ## two nodes, file systems, a cut cable, a failover
 	@go run ./scripts/demo
 
 # --- tests: docs/internals/testing.md
@@ -130,7 +130,7 @@ SEEDS ?= 100
 FROM ?= 0
 
 .PHONY: sim
-sim: ## fresh lives (SEEDS=100 FROM=x LEVEL=124 CLUSTER=1 SKEWED=1 AIMED=1; one: SEED=x)
+sim: ## simulations with fresh seeds (SEEDS=100 FROM=x LEVEL=124 CLUSTER=1 SKEWED=1 AIMED=1; one: SEED=x)
 ifdef SEED
 	@go run ./scripts/sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed) $(if $(AIMED),-aimed),-full -level $(or $(LEVEL),101)) -seed $(SEED)
 else

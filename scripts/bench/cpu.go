@@ -41,12 +41,12 @@ func parseTicks(text string) (t cpuTicks) {
 	return t
 }
 
-// load is what the machine did while fio worked. fio has the counters copied just before
-// and just after that: starting it takes as long as measuring. Nobody looks meanwhile:
-// in an emulated guest that cost a daemon's CPU a quarter of its time.
+// load has the machine's CPU counters from just before and just after fio's work. fio itself copies them, because
+// starting it takes as long as the measurement. Nothing polls meanwhile: in an emulated guest that took a quarter of
+// the time of the daemon's CPU.
 type load struct{ before, after cpuTicks }
 
-// looks are the arguments that make fio copy them, into files of its directory.
+// looks returns the arguments that make fio copy those counters into files of its directory.
 func looks() []string {
 	return []string{"--exec_prerun=cat /proc/stat", "--exec_postrun=cat /proc/stat"}
 }
@@ -74,7 +74,7 @@ func (l load) of(bytes, ops float64) (perGiB, busy, ctxt float64) {
 	return used / 100 / (bytes / (1 << 30)), used / float64(all), float64(l.after.ctxt-l.before.ctxt) / ops
 }
 
-// busyness tells how much of this machine others used.
+// busyness measures how much of this machine's CPU time other programs have used.
 type busyness struct {
 	start cpuTicks
 	own   time.Duration
@@ -88,10 +88,10 @@ func childrenCPU() time.Duration {
 
 func (b *busyness) begin() { b.start, b.own = readTicks(), childrenCPU() }
 
-// end says what share of the CPU time the guest, others and nobody had since begin.
+// end returns the shares of the guest, of other programs and of idle time since begin.
 func (b *busyness) end() string { return b.beside("guest", childrenCPU()-b.own) }
 
-// beside is end for what had that much CPU time of its own.
+// beside is like end, for a subject whose own CPU time is given.
 func (b *busyness) beside(who string, own time.Duration) string {
 	t := readTicks()
 	all := float64(t.all-b.start.all) / 100

@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
-// Programs in C, from testdata: what is reached with nothing behind a device, and with
-// the I/O of two nodes and no more.
+// These C programs from testdata are baselines: a device with nothing behind it, and two nodes that do only the I/O of
+// a write.
 const (
 	cServer = "ublk-null-c"
 	cPair   = "ublk-pair-c"

@@ -11,7 +11,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file measures what the CPU limits: clusters on disks in memory, with the encryption and the checksums that init gives.
+// This file measures the limits that the CPU sets. Its clusters have disks in memory, and init's encryption and
+// checksums.
 
 var cpuLoads = []struct {
 	title string

@@ -66,7 +66,7 @@ func fio(ctx context.Context, w workload, dev string, d time.Duration) (sample, 
 	return s, nil
 }
 
-// afterWarnings is fio's JSON, which may have lines of text before it.
+// afterWarnings returns fio's JSON, without the warnings that may precede it.
 func afterWarnings(text []byte) []byte { return text[max(0, bytes.IndexByte(text, '{')):] }
 
 // fioDir is where fio leaves files.

@@ -74,7 +74,7 @@ func (m *play) wants(subject string) bool {
 	return regexp.MustCompile("^(?:" + m.o.subjects + ")").MatchString(subject)
 }
 
-// setup makes disks and subjects of a medium. The first disk is that of the limits.
+// setup makes the disks and subjects of a medium. The first disk is for the baselines.
 func (m *play) setup(medium string) error {
 	if m.o.nine {
 		return m.setupMeshes(medium)
@@ -266,8 +266,8 @@ func (m *play) startResync(p pair) error {
 	return await(m.ctx, "start of the resync of "+p.name(), func() bool { return !p.synced() })
 }
 
-// writeInResync is what applications get while the whole disk is copied: to compare
-// with the same load alone. One that ends too late saw the time after it as well.
+// writeInResync measures the applications' rate during a full resync, for comparison with the same load alone. A load
+// that outlasts the resync also includes some time without it.
 func (m *play) writeInResync(p pair) (float64, error) {
 	if err := m.startResync(p); err != nil {
 		return 0, err
@@ -303,7 +303,7 @@ func (m *play) reconnect(p pair) (float64, error) {
 	return time.Since(start).Seconds(), err
 }
 
-// tell writes what the log of a run has, and nobody wants to read as it runs.
+// tell writes details to the run's log, and not to the terminal.
 func (m *play) tell(format string, args ...any) {
 	if m.o.verbose {
 		say(format, args...)

@@ -95,10 +95,10 @@ func (p *kernelPair) synced() bool {
 	return p.connected() && strings.Contains(p.line(), "ds:UpToDate/UpToDate")
 }
 
-// pollEvery is the pause between two looks of await.
+// pollEvery is the pause between two polls of await.
 const pollEvery = 2 * time.Millisecond
 
-// await looks until is, for at most a minute.
+// await polls a condition until it holds, for at most a minute.
 func await(ctx context.Context, what string, is func() bool) error {
 	for end := time.Now().Add(time.Minute); !is(); time.Sleep(pollEvery) {
 		if ctx.Err() != nil {

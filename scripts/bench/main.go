@@ -3,21 +3,19 @@
 //	go run ./scripts/bench
 //	go run ./scripts/bench -run 'ram/C/randwrite' -rounds 3 -time 500ms
 //
-// Each pair is two nodes on one machine, connected over 127.0.0.1: for the kernel
-// two resources of its module, for urbd two resources of one daemon, with the same
-// options and lower disks of the same kind. Beside them, as limits: the raw disk,
-// a ublk device with nothing behind it and one over the raw disk, and two nodes in C
-// that do a write's I/O and nothing else. Everything takes turns: round by round,
-// workload by workload, the order changing with the round.
+// Each pair is two nodes on one machine, connected over 127.0.0.1: two resources of the kernel's module, or two
+// resources of one urbd daemon. Both have the same options and the same kind of lower disks. Four baselines show what
+// is possible: the raw disk, a ublk device with nothing behind it, a ublk device over the raw disk, and two nodes
+// written in C that do only the I/O of a write. The subjects take turns for each workload, in an order that changes
+// with each round.
 //
-// Figures are medians over the rounds. Those of different runs can't be compared,
-// ratios within a run can.
+// Figures are medians over the rounds. Only ratios within one run can be compared.
 //
-// Both on the slow disks and links of package slow, in a guest of their own:
+// This runs urbd and DRBD on the simulated slow disks and links of package slow, in a guest of their own:
 //
 //	go run ./scripts/bench -run slow/
 //
-// What a real clock says, beside QEMU's replication in user space, is TestNative's:
+// This runs TestNative, which compares urbd by a real clock with QEMU's replication in user space:
 //
 //	go run ./scripts/bench -native
 package main
@@ -67,7 +65,7 @@ type options struct {
 	play string // directory with the programs; "" outside of the guest
 }
 
-// An engine's goroutine, here that of the ublk limits, must not have the main thread.
+// An engine's goroutine, here that of the ublk baselines, must not run on the main thread.
 func init() { runtime.LockOSThread() }
 
 func main() {

@@ -16,7 +16,7 @@ import (
 // modules9Env names a folder with the modules of DRBD 9 for the guest's kernel.
 const modules9Env = "URBD_DRBD9"
 
-// What stands for the medium with -drbd9. All are on ram disks.
+// These names take the place of a medium with -drbd9. All use RAM disks.
 const (
 	twoNodes    = "two"
 	withDisk    = "three"  // the Primary has one
@@ -150,7 +150,7 @@ func (t *mesh) up(ctx context.Context, disks []string, medium string) error {
 	return fill(ctx, t.device())
 }
 
-// count is how often the status has a word.
+// count returns how often a word occurs in the status.
 func (t *mesh) count(ctx context.Context, of, word string) int {
 	text, _ := exec.CommandContext(ctx, t.tools+"setup", "status", "--verbose", of).Output()
 	return strings.Count(string(text), word)

@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/scripts/gotool"
 )
 
-// natively has TestNative measure: a test can have a cluster on this machine.
+// natively runs TestNative. The measurement is a test because only tests can make a cluster on this machine.
 func natively(ctx context.Context, o options) error {
 	if last := gotool.Upgradable[0]; gotool.HasCommit(last) { // Some benchmarks build that release, where they have no network.
 		if err := gotool.FetchModules(ctx, last); err != nil {
@@ -97,7 +97,7 @@ func largeNatively(ctx context.Context, o options) error {
 	return nil
 }
 
-// runAloud runs a program that prints where we do, and ends with us.
+// runAloud runs a program with our standard output. The program ends when this process does.
 func runAloud(c *exec.Cmd) error {
 	c.Stdout, c.Stderr = os.Stdout, os.Stderr
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}

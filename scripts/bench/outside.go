@@ -108,7 +108,7 @@ func virtioDisks(o options) []vm.Disk {
 	return disks
 }
 
-// command is what to type for the same run.
+// command returns the command line that repeats this run.
 func command(o options) string {
 	if o.nine {
 		beside := "-drbd9"

@@ -22,8 +22,8 @@ const (
 	kallsyms      = "kallsyms"
 )
 
-// profiled does what do does while perf looks at the whole machine, and leaves its
-// samples as NAME.samples. Under -accel icount they are proportional to instructions.
+// profiled runs do while perf samples the whole machine, and stores the samples as NAME.samples. Under -accel icount
+// they are proportional to instructions.
 func profiled(ctx context.Context, name string, do func() error) error {
 	const data, control, ack = "/tmp/perf.data", "/tmp/perf.control", "/tmp/perf.ack"
 	os.Remove(control)
@@ -51,7 +51,7 @@ func profiled(ctx context.Context, name string, do func() error) error {
 	return try(ctx, "sh", "-c", script)
 }
 
-// order tells perf something and waits until it has done it.
+// order sends perf a control command, and waits for its acknowledgement.
 func order(control, ack, what string) error {
 	to, err := os.OpenFile(control, os.O_RDWR, 0)
 	if err != nil {

@@ -49,13 +49,13 @@ type plain struct {
 	s    *ublktest.Server
 }
 
-// What is the same of all ublk devices without replication.
+// These settings are common to all ublk devices without replication.
 var (
 	plainDevice = ublk.AddOptions{ID: ublk.AnyID, Queues: 1, Depth: 128, MaxIOBytes: 128 << 10, Flags: uapi.FUserRecovery | uapi.FUserRecoveryReissue}
 	plainLimits = ublk.Limits{LogicalBlock: 512, PhysicalBlock: 4096}
 )
 
-// closeTime is what a subject's end may take.
+// closeTime is the timeout for closing a subject.
 const closeTime = 20 * time.Second
 
 func newPlain(ctx context.Context, what string, target ublktest.Target, mb int) (*plain, error) {

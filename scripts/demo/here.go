@@ -38,8 +38,8 @@ func (p *prepared) cannotPlayHere() string {
 // logDir is where labs write their logs.
 const logDir = "/result"
 
-// borrowed are files and directories that a lab makes as mount points for what is a
-// node's own. Those that were not there before go again.
+// borrowed lists the files and directories that a lab creates as mount points for the nodes' private files. Those that
+// did not exist before are removed afterwards.
 var borrowed = []string{"/etc/urbd.conf", "/var/lib/drbd", "/var/lib/urbd", logDir}
 
 // playHere runs the play on this machine.

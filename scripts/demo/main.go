@@ -1,19 +1,17 @@
-// Command demo shows urbd at work: two nodes keep one file system through a cut
-// cable and a fail-over, once with ext4 and once with xfs.
+// Command demo shows urbd at work: two nodes keep one file system through a cut cable and a failover, once with ext4
+// and once with xfs.
 //
 //	go run ./scripts/demo
 //	go run ./scripts/demo -fs xfs -where guest
 //
-// It needs root, Go and a Debian system; scripts/deps installs the rest. Where the
-// running kernel has ublk, and nobody uses ublk or ram disks, the play runs on this
-// machine; otherwise a guest is booted for it.
+// It needs root, Go and a Debian system, and scripts/deps installs the rest. If the running kernel has ublk, and
+// neither ublk nor RAM disks are in use, the demo runs on this machine. Otherwise it boots a guest.
 //
-// No step has a fixed time: the demo waits as long as there is progress, and gives up
-// after -stall without any, or later on an overloaded machine. A supervisor process removes
-// the play's processes and devices, also after a failure or a signal. Nothing stays behind
-// but out/demo with the logs if something went wrong.
+// No step has a fixed timeout. The demo waits as long as there is progress, and gives up after -stall without any, or
+// later on an overloaded machine. A supervisor process removes the demo's processes and devices, also after a failure
+// or a signal. After a failure the logs stay in out/demo.
 //
-// Its last line is "demo: OK", or "demo: FAILED: " and the reason.
+// The last line of the output is "demo: OK", or "demo: FAILED: " and the reason.
 package main
 
 import (

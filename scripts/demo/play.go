@@ -135,7 +135,7 @@ func (c *cluster) awaitCopied(cp *copying, bytes int64) {
 	})
 }
 
-// failOver makes beta the Primary and looks at what it got.
+// failOver makes beta the Primary and checks its data.
 func (c *cluster) failOver() {
 	c.s.act("fail-over: alpha becomes Secondary, beta Primary")
 	c.alpha.adm("secondary", resource)

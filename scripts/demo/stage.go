@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// stage is what the play happens on. It is the TB of its lab, tells the audience what
-// goes on, and takes the lab down after a play that has succeeded.
+// stage is the environment of one run of the demo, which is called a play. It is the lab's TB, prints the progress, and
+// takes the lab down after a success.
 type stage struct {
 	name  string
 	tty   bool
@@ -116,7 +116,7 @@ func (s *stage) summary() {
 	s.say("%s: where the time went:%s", s.name, b.String())
 }
 
-// The rest is lab.TB.
+// The methods below implement lab.TB.
 
 func (s *stage) Helper()      {}
 func (s *stage) Name() string { return labPrefix + s.name }
@@ -166,7 +166,7 @@ func playMain(o options) error {
 	return nil
 }
 
-// firstLines makes the first n lines of text one.
+// firstLines joins the first n lines of text into one.
 func firstLines(text string, n int) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	return strings.Join(lines[:min(n, len(lines))], ": ")

@@ -1,4 +1,5 @@
-// Package gotool runs the go command for scripts that build what they test.
+// Package gotool runs the go command for scripts that build the programs that they test, from this tree or an earlier
+// release.
 package gotool
 
 import (
@@ -11,8 +12,8 @@ import (
 	"strings"
 )
 
-// Run runs go with args in the current directory, without cgo, and returns what it
-// printed. An error has what it complained about.
+// Run runs go with args in the current directory, without cgo, and returns its output. An error includes its error
+// messages.
 func Run(ctx context.Context, args ...string) (string, error) {
 	c := exec.CommandContext(ctx, "go", args...)
 	c.Env = append(os.Environ(), Cgo(os.Getenv("GOFLAGS")))

@@ -10,8 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Adopt makes a Proc of a process that the one of p started to take its place, and that
-// writes to the same log.
+// Adopt returns a Proc for a successor that p's process has started, and that writes to the same log.
 func (p *Proc) Adopt(pid int) *Proc {
 	t := p.node.lab.t
 	t.Helper()

@@ -14,13 +14,13 @@ import (
 // commandLimit ends a command that hangs.
 const commandLimit = 60 * time.Second
 
-// Output is what a command left.
+// Output is the result of a command.
 type Output struct {
 	Stdout, Stderr string
 	Status         int // exit status; 128 + signal if it was killed
 }
 
-// starter starts a command where it belongs.
+// starter starts a command in the right namespaces.
 type starter func(*exec.Cmd) error
 
 // here starts a command outside of all nodes.
@@ -81,7 +81,7 @@ func Here(args ...string) error { return try(args...) }
 // TryRoot runs a command outside of all nodes; a non-zero status is an error.
 func (l *Lab) TryRoot(args ...string) error { return try(args...) }
 
-// must is try for what the lab cannot do without.
+// must is like try, but ends the test on an error.
 func (l *Lab) must(args ...string) {
 	l.t.Helper()
 	if err := try(args...); err != nil {

@@ -30,8 +30,8 @@ func SameData(t TB, a, b *Disk, n int64) {
 	}
 }
 
-// Store opens the place where the data are: a loop device's file, which may have holes, or the
-// device, without what is cached of it.
+// Store opens what holds the data: a loop device's file, which may have holes, or else the device, without its cached
+// pages.
 func (d *Disk) Store() (*os.File, error) {
 	if d.bad != nil {
 		return os.Open(d.bad.Store())

@@ -82,7 +82,7 @@ func (d *Disk) loop(file string) string {
 	return held.Name()
 }
 
-// played makes a disk that a process answers for.
+// played makes a simulated disk, which a helper process serves.
 func (d *Disk) played(file string) string {
 	l := d.lab
 	disk, err := NewPlayedDisk(file, d.sectors<<9, l.opt.Profile.NoCache)
@@ -132,7 +132,7 @@ const (
 	DropWrites                // writes succeed and are lost
 )
 
-// Fault is what the disk is made of in a cell, with Options.Flakey: it can do more than Fail.
+// Fault returns the simulated disk of a cell with Options.Flakey. It offers more faults than Fail.
 func (d *Disk) Fault() *fault.Disk { return d.bad }
 
 // Fail makes the disk fail from now on. It needs Options.Flakey.
@@ -207,8 +207,8 @@ func (d *Disk) swap(table ...string) {
 	}
 }
 
-// clean undoes something at the end of a test. What cannot be undone is a failure:
-// it is a leak of the program under test, and would trip the next test.
+// clean undoes something at the end of a test. If that fails, so does the test: the program under test has leaked
+// something that would disturb the next test.
 func (l *Lab) clean(args ...string) {
 	if err := try(args...); err != nil {
 		l.t.Errorf("lab: clean up: %v", err)

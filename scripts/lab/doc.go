@@ -1,5 +1,5 @@
-// Package lab builds small clusters inside a guest, or in a cell of scripts/test/native: nodes
-// with a network, a host name, files and lower disks of their own, wired to one switch.
+// Package lab builds small clusters inside a guest, or in a cell of scripts/test/native. Each node has its own network,
+// host name, files and lower disks, and all are wired to one switch.
 //
 //	alice: net, uts, mount namespace          bob: the same
 //	  /etc/urbd.conf /run /var/lib/drbd         ...
@@ -8,10 +8,9 @@
 //	  port alice ------------ bridge lab ------- port bob     root namespace
 //	  [dm-flakey on] loop or brd disks          the same
 //
-// /dev and the kernel are shared: block devices carry one numbering, so the nodes
-// use different minors. /tmp and /result are shared too.
+// The nodes share the kernel, /dev, /tmp and /result. So block devices have one numbering, and the nodes use different
+// minors.
 //
-// Everything a lab made is taken down when its test ends, also when it failed, and
-// what cannot be taken down fails the test. Waiting is polling with a limit; every
-// limit is multiplied by URBD_TIME_SCALE.
+// Everything that a lab has made is removed when its test ends, also after a failure. What cannot be removed fails the
+// test. Waits poll with a timeout, and every timeout is multiplied by URBD_TIME_SCALE.
 package lab

@@ -13,11 +13,11 @@ import (
 // namespace last, /proc is the node's afterwards.
 var namespaces = []string{"net", "uts", "mnt"}
 
-// The main goroutine keeps the main thread: a process counts as where its main thread
-// is, and that one can join a node, but not end.
+// The main goroutine stays on the main thread. A process counts as being in the namespaces of its main thread, and that
+// thread could not be ended after it has joined a node.
 func init() { runtime.LockOSThread() }
 
-// openNamespaces takes hold of n's namespaces, as long as the lab stands.
+// openNamespaces keeps n's namespaces open for the lifetime of the lab.
 func (n *Node) openNamespaces() {
 	t := n.lab.t
 	for _, kind := range namespaces {
@@ -40,9 +40,8 @@ func (n *Node) openNamespaces() {
 	}
 }
 
-// enter starts c inside n: from a thread that has joined n's namespaces and ends
-// afterwards. It saves a process per command against nsenter, which counts where
-// everything is emulated, and c's process id is the command's own.
+// enter starts c inside n, from a thread that joins n's namespaces and ends afterwards. Unlike nsenter that needs no
+// extra process, which is slow under emulation, and c's process id is that of the command.
 func (n *Node) enter(c *exec.Cmd) error {
 	dir, err := os.Getwd()
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// grave is how tests, fio, and the tools that check file systems say that data are lost or
-// differ, and a Go program or a kernel that it died of a defect.
+// grave matches the reports of lost or differing data by tests, fio and file system checkers, and the crash of a Go
+// program or a kernel.
 var grave = regexp.MustCompile(`(?m)^.*(\bdiffer\b|\bfio: |fio (.*ended|.*exit) status|verify: |verify failed` +
 	`|(cmp|diff|fsck|xfs_repair|sum|fio)\b.*exit status|was fsynced|holds \d+, want \d+|; acknowledged is ` +
 	`|[Ii]nput/output error|I/O error|\bEIO\b|[Cc]orrupt|[Ss]tructure needs cleaning|[Ll]ost data|data (were|was|are) lost` +
@@ -37,8 +37,8 @@ func Provoked(output string) (all []string) {
 	return all
 }
 
-// Grave returns the line of a failed test's output, or of a daemon's log, that tells of a failure
-// which no second run may excuse. It returns "" if there is none. Lines with provoked words don't count.
+// Grave returns the line of a failed test's output, or of a daemon's log, that shows a failure too serious for a retry.
+// It returns "" if there is none. Lines about faults that the test has provoked do not count.
 func Grave(text string, provoked ...string) string {
 	for _, line := range grave.FindAllString(remark.ReplaceAllString(text, ""), -1) {
 		if !slices.ContainsFunc(provoked, func(words string) bool { return strings.Contains(line, words) }) {
@@ -48,13 +48,13 @@ func Grave(text string, provoked ...string) string {
 	return ""
 }
 
-// late is how a test, or a program that it runs, says that a wait was too long.
+// late matches the report of a timeout by a test, or by a program that it runs.
 var late = regexp.MustCompile(`\b(not|no|nothing)\b[^:\n]* within (\d|a minute)|no end after \d|no answer (for|in) \d|deadline exceeded|i/o timeout`)
 
 // nodeFailed is the error with which a test ends after one of its goroutines has reported another error.
 const nodeFailed = "native: a node failed"
 
-// crashed is how a daemon's log, which a failed test prints with an indent, tells of a bug.
+// crashed matches the report of a bug in a daemon's log, which a failed test prints with an indent.
 var crashed = regexp.MustCompile(`(?m)^\s*(panic|fatal error): |engine died|SIGSEGV|SIGBUS|DATA RACE`)
 
 // MissedDeadline reports whether a test on this machine has failed only by waiting too long, so that it may run once more.

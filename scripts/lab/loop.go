@@ -110,9 +110,8 @@ func backing(dev string) string {
 	return strings.TrimSpace(string(text))
 }
 
-// DetachLoop lets go of a loop device. One that is still held goes with its last user:
-// here that is a leak, unless somebody is just looking at it, or the kernel has not yet
-// closed the io_uring of a process that was killed.
+// DetachLoop detaches a loop device. One that is still open is detached at its last close. Here that is a leak, unless
+// another program has opened it briefly, or the kernel has not yet closed the io_uring of a killed process.
 func DetachLoop(dev *os.File) error {
 	file := backing(dev.Name())
 	if err := dev.Close(); err != nil {

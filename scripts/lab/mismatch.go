@@ -12,7 +12,8 @@ type Mismatch struct {
 	Line          string
 }
 
-// The engine names a block, but at most once a second. The core names each read that has met one at a new place.
+// The engine logs a mismatching block at most once a second. The core logs each read that has met a mismatch at a new
+// offset.
 var (
 	mismatchOfBlock = regexp.MustCompile(`does not fit its checksum, and is not served.*offset=(\d+)|"offset":(\d+).*does not fit its checksum, and is not served`)
 	mismatchOfRead  = regexp.MustCompile(`a block of the (\d+) bytes at offset (\d+) does not fit its checksum`)

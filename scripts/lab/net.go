@@ -96,7 +96,7 @@ func (n *Node) Unplug() { n.lab.link(n.port(), netlink.LinkSetDown) }
 // Plug puts the cable back.
 func (n *Node) Plug() { n.lab.link(n.port(), netlink.LinkSetUp) }
 
-// link is onLink outside of all nodes for what has to succeed.
+// link calls onLink outside of all nodes, and ends the test on an error.
 func (l *Lab) link(name string, do func(netlink.Link) error) {
 	l.t.Helper()
 	if err := onLink(name, do); err != nil {
@@ -111,7 +111,7 @@ type Netem struct {
 	MBit  int           // per second, 0 for unlimited
 }
 
-// Degrade makes n's line to the switch bad, both ways, until Mend.
+// Degrade degrades n's link to the switch in both directions, until Reconnect.
 func (n *Node) Degrade(e Netem) {
 	n.lab.t.Helper()
 	if n.wire != nil {
@@ -128,7 +128,7 @@ func root(link netlink.Link) netlink.QdiscAttrs {
 	return netlink.QdiscAttrs{LinkIndex: link.Attrs().Index, Parent: netlink.HANDLE_ROOT, Handle: netlink.MakeHandle(1, 0)}
 }
 
-// replace makes a device bad.
+// replace applies these impairments to a device.
 func (e Netem) replace(link netlink.Link) error {
 	return netlink.QdiscReplace(netlink.NewNetem(root(link), netlink.NetemQdiscAttrs{
 		Loss: float32(e.Loss), Latency: uint32(e.Delay.Microseconds()), Rate64: uint64(e.MBit) * 1e6 / 8}))
@@ -149,7 +149,7 @@ func reconnect(link netlink.Link) error {
 // AddAddress gives the root namespace one more address on the switch.
 func (l *Lab) AddAddress(ip string) error { return addAddress(bridge, ip+"/24") }
 
-// Loopback makes what connects the nodes of the root namespace bad, until ReconnectLoopback.
+// Loopback degrades the loopback device, which connects the nodes of the root namespace, until ReconnectLoopback.
 func (l *Lab) Loopback(e Netem) { l.link("lo", e.replace) }
 
 // ReconnectLoopback undoes Loopback.

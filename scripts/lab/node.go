@@ -108,7 +108,7 @@ func (n *Node) RunFor(limit time.Duration, args ...string) string {
 	return o.Stdout
 }
 
-// Fails runs a command that has to fail, and returns what it left.
+// Fails runs a command that has to fail, and returns its output.
 func (n *Node) Fails(args ...string) Output {
 	n.lab.t.Helper()
 	o, err := n.Exec(commandLimit, "", args...)
@@ -158,8 +158,7 @@ func (n *Node) Root(path string) string {
 // private is where n's own copy of path lies, seen from the root namespace.
 func (n *Node) private(path string) string { return filepath.Join(n.lab.dir, n.Name, path) }
 
-// change calls do inside n. It spares a process or more, which count where everything is
-// emulated.
+// change calls do inside n. That saves starting a process, which is slow under emulation.
 func (n *Node) change(what string, do func() error) {
 	n.lab.t.Helper()
 	var failed error

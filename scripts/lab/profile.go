@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
-// Profile is hardware that a lab plays: a kind of disk, and the links between the nodes.
+// Profile is hardware that a lab simulates: a kind of disk, and the links between the nodes.
 type Profile struct {
 	Name      string
 	Disk      fault.Speed
@@ -17,7 +17,7 @@ type Profile struct {
 	RoundTrip time.Duration
 	MBit      int // What each node can send in a second; 0 is no limit.
 
-	// Slowdown is how many times slower than life the profile is played; 0 is 1. A process cannot answer within
+	// Slowdown is the factor by which the profile runs slower than real time. 0 means 1. A process cannot answer within
 	// the 20 µs of an NVMe disk. In slow motion all waits keep their proportions, and only CPU time counts for less.
 	Slowdown int
 }
@@ -38,7 +38,7 @@ var (
 // Instant returns the same kind of disks without any delay, for a set-up that is not measured.
 func (p Profile) Instant() Profile { return Profile{Name: p.Name, NoCache: p.NoCache} }
 
-// Speed returns what a disk plays.
+// Speed returns the timing of the profile's disks.
 func (p Profile) Speed() fault.Speed {
 	s, times := p.Disk, max(p.Slowdown, 1)
 	s.Access *= time.Duration(times)
@@ -48,7 +48,7 @@ func (p Profile) Speed() fault.Speed {
 	return s
 }
 
-// Line returns what the way from one node to another plays.
+// Line returns the timing of the link from one node to another.
 func (p Profile) Line() Netem {
 	times := max(p.Slowdown, 1)
 	return Netem{Delay: p.RoundTrip * time.Duration(times) / 2, MBit: p.MBit / times}

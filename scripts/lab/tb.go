@@ -53,8 +53,8 @@ func Seed() uint64 {
 	return seed
 }
 
-// These are the shortest and the longest pause between two looks of Eventually. They are longer
-// in a guest, where looks take the CPU from what is waited for.
+// These are the shortest and the longest pause between two polls of Eventually. They are longer in a guest, where polls
+// take the CPU from the work that they wait for.
 var pollEvery, longestPause = 5 * time.Millisecond, 200 * time.Millisecond
 
 func init() {
@@ -63,8 +63,8 @@ func init() {
 	}
 }
 
-// pauseAfter returns the pause after a look that has taken so long, in a wait that has lasted so long. A look that starts
-// programs would otherwise use up a core. A short wait stays short, and a cheap look is repeated promptly.
+// pauseAfter returns the pause before the next poll, given how long the last poll and the whole wait have taken. A poll
+// that starts programs would otherwise use up a core. A short wait stays short, and a cheap poll is repeated promptly.
 func pauseAfter(look, waited time.Duration) time.Duration {
 	return max(pollEvery, min(4*look, waited/4, longestPause))
 }

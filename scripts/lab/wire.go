@@ -8,7 +8,7 @@ import (
 
 const playedMTU = 32 << 10
 
-// plugWire connects n to the switch that is a program.
+// plugWire connects n to the simulated switch.
 func (n *Node) plugWire() {
 	n.change("make eth0", func() (err error) {
 		if n.wire, err = n.lab.wire.Plug("eth0", uint64(n.index)); err != nil {
@@ -28,5 +28,5 @@ func (n *Node) plugWire() {
 	})
 }
 
-// Wire is n's port with Options.Wire: it can do more than Degrade.
+// Wire returns n's port of the simulated switch, with Options.Wire. It offers more faults than Degrade.
 func (n *Node) Wire() *fault.Port { return n.wire }

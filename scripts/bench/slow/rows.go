@@ -100,7 +100,7 @@ func (p *player) fsync() error {
 	return errors.Join(p.write(), p.commit(), p.Volume.Write(p.hotBlock(), p.data[:blockBytes], true))
 }
 
-// miss writes to an extent that has not been written to for as long as can be.
+// miss writes to the extent that was least recently written, so that the write misses the activity log.
 func (p *player) miss() error {
 	extent := firstCold + p.misses.Add(coldStride)%coldExtents
 	return p.Volume.Write(extent*extentBytes+rand.Int64N(extentBytes/blockBytes)*blockBytes, p.data[:blockBytes], false)

@@ -199,7 +199,7 @@ func (p *player) measure(t task, cell *Cell) (err error) {
 	})
 }
 
-// habitOps is how many ops a subject gets to find its habits, before any is measured.
+// habitOps is how many ops a subject gets to adapt to the load, before any is measured.
 const habitOps = 6
 
 // warmUp does those for a row that commits, and as many to forget the hardware of the last column. The others

@@ -152,7 +152,8 @@ func duration(seconds float64) string {
 	return figure(seconds/3600) + " h"
 }
 
-// waitsText rounds down to half a wait. A request beside others may wait for a part of theirs, and less than that is the machine's.
+// waitsText rounds down to half a wait. A request beside others may wait for a part of their time, and a smaller
+// fraction is the machine's noise.
 func (all Cells) waitsText(r row, c column) string {
 	halves := func(v float64) float64 { return math.Floor(2*v) / 2 }
 	var texts []string

@@ -1,6 +1,6 @@
-// Command notices prints the licences of what is linked into the programs that are
-// installed: their texts go where the programs go. Its arguments are the packages of the
-// programs, in the module of the working directory. Without any, they are urbd's own.
+// Command notices prints the licences of the code that is linked into the installed programs, so that they can be
+// shipped together. Its arguments are the programs' packages, in the module of the working directory. Without arguments
+// it takes urbd's own programs.
 package main
 
 import (
@@ -58,7 +58,7 @@ func output(args ...string) (string, error) {
 	return string(out), nil
 }
 
-// notice prints the licence and what else has to be passed on with the files in dir.
+// notice prints the licence in dir, and the other notices that have to be redistributed.
 func notice(name, dir string) error {
 	var files []string
 	for _, pattern := range []string{"LICEN[CS]E*", "licen[cs]e", "COPYING*", "NOTICE*", "PATENTS"} {

@@ -13,8 +13,9 @@ import (
 	"github.com/urbd/urbd/scripts/gotool"
 )
 
-// This file gives each machine a date of its own. The kernel has one for all namespaces, and static programs load no library
-// that could fake it. So urbd's programs are built with a package time that adds the number in a file to each date.
+// This file gives each machine a wall clock of its own. The kernel has one for all namespaces, and static programs load
+// no library that could fake it. So urbd's programs are built with a patched package time, which adds an offset from a
+// file.
 
 const clockFile = "/etc/clock-offset" // It has seconds, as a little-endian number of 64 bits.
 

@@ -25,7 +25,7 @@ const (
 	mayMove
 )
 
-// A fault hits the machine that has the service. mend may be nil.
+// A fault hits the machine that has the service. reconnect may be nil.
 type fault struct {
 	name      string
 	outcome   outcome

@@ -17,7 +17,7 @@ type Config struct {
 	Env     []string      // NAME=VALUE, added to URBD_* of this process
 	Shell   bool          // an interactive shell on this terminal instead of Args
 	Init    []string      // becomes process 1 and has to run Command, which is Args; their output is in the result directory
-	Timeout time.Duration // for the whole life of the guest, 0 for none
+	Timeout time.Duration // The limit for the guest's whole run, or 0 for none.
 
 	CPUs   int           // virtual CPUs, 0 for 2
 	MemMB  int           // memory, 0 for 3072 MiB; three quarters of it hold written files

@@ -15,17 +15,15 @@ import (
 // nodes of a lab have for themselves.
 const standIns = "/usr/local/lib/guest"
 
-// unused are libraries by which Debian's fio reaches storage that no guest has, and how
-// the names of their functions begin. They bring 50 others: to load them all takes the
-// emulator more than a second for each job.
+// unused lists the libraries by which Debian's fio reaches storage that no guest has, with the prefixes of their
+// functions. They depend on 50 others, and loading them all takes the emulator more than a second for each job.
 var unused = map[string]string{
 	"librbd.so.1": "rbd_", "librados.so.2": "rados_", "libgfapi.so.0": "glfs_", "libnbd.so.0": "nbd_",
 	"libpmem.so.1": "pmem_", "libpmemblk.so.1": "pmemblk_", "libibverbs.so.1": "ibv_", "librdmacm.so.1": "rdma_",
 }
 
-// standIn compiles a library that fio can load for any that is unused: with the functions
-// that it looks for, each of which would end it. work is a directory for that. It is nil
-// where fio is not installed.
+// standIn compiles a stub library that fio can load instead of the unused ones. It has the functions that fio links to,
+// and each of them aborts. work is a directory for the build. The result is nil if fio is not installed.
 func standIn(work string) ([]byte, error) {
 	path, err := exec.LookPath("fio")
 	if err != nil {

@@ -34,7 +34,7 @@ type Result struct {
 	Status int           // of the command; StatusTimeout or StatusBroken with an error
 	Reboot bool          // the machine of a Config.Init went down or rebooted before the command ended
 	Dir    string        // result directory if it was asked for or kept, else ""
-	Took   time.Duration // whole life of the guest
+	Took   time.Duration // The time of the guest's whole run.
 	CPU    time.Duration // that QEMU used meanwhile
 }
 
@@ -189,7 +189,7 @@ func (c *Config) begun(result string) bool {
 	return err == nil
 }
 
-// rebooted tells whether the machine itself ended QEMU. One that panics does so, too: Complaint tells.
+// rebooted reports whether the guest itself has ended QEMU. A kernel panic does that too, and Complaint detects it.
 func (c *Config) rebooted(ctx context.Context, result string, qemuErr error) bool {
 	_, err := os.Stat(filepath.Join(result, ".status"))
 	return len(c.Init) > 0 && ctx.Err() == nil && qemuErr == nil && err != nil && c.begun(result)

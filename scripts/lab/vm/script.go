@@ -81,8 +81,8 @@ func (c *Config) surroundings() string {
 	return b.String()
 }
 
-// Checkout is where a guest has the working directory of its command, whatever that is
-// called here and whatever the guest mounts over it.
+// Checkout is the path at which a guest always finds the working directory of its command, whatever the path is on the
+// host and whatever the guest mounts over it.
 const Checkout = "/checkout"
 
 // Inside returns the path by which a guest that is started here finds a file: below the

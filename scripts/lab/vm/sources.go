@@ -103,7 +103,7 @@ func (s sources) with(release, suite string) (other sources) {
 	return other
 }
 
-// and returns both.
+// and returns the sources of both.
 func (s sources) and(o sources) sources {
 	return sources{slices.Concat(s.lines, o.lines), slices.Concat(s.paragraphs, o.paragraphs)}
 }

@@ -27,8 +27,8 @@ func (a attempt) text() string {
 	return b.String()
 }
 
-// repeat runs each test that failed once more, alone. One that passes then counts as
-// passed, and is named as flaky; what tells of lost data or a panic stays failed.
+// repeat runs each failed test once more, alone. One that passes then counts as passed, and is reported as flaky. A
+// test that has reported lost data or a panic stays failed.
 func repeat(ctx context.Context, o options, groups []group, out *reporter) {
 	for _, first := range out.takeEnded() {
 		g, found := only(groups, first)
@@ -50,8 +50,8 @@ func repeat(ctx context.Context, o options, groups []group, out *reporter) {
 	}
 }
 
-// settle returns the events by which a test counts that failed at first and then ended as
-// again says, where the guest's kernel may have a say too.
+// settle returns the final events of a test that failed at first, given its second attempt. A warning of the guest's
+// kernel can still fail it.
 func settle(first attempt, again []attempt) (events []event) {
 	if len(again) == 1 && again[0].passed() {
 		return append([]event{{Action: flaky, Package: first.pkg, Test: first.test, Output: first.text()}}, again[0].events...)
@@ -78,8 +78,7 @@ func only(groups []group, a attempt) (group, bool) {
 	return group{}, false
 }
 
-// grave returns what forbids to run the test again: words of its own, or of a daemon's
-// log, which a guest leaves below out.
+// grave returns the line that forbids a retry, from the test's output or from a daemon's log below out.
 func (a attempt) grave(out string) string {
 	provoked := lab.Provoked(a.text())
 	if why := lab.Grave(a.text(), provoked...); why != "" {

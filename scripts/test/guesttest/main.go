@@ -3,13 +3,13 @@
 //	go run ./scripts/test/guesttest -list
 //	go run ./scripts/test/guesttest -run 'Lab_Cut'
 //
-// Two kinds of tests run. Scenarios (package scenario), named TestGroup_What, get one
-// guest per group, small groups one together. Tests of packages that talk to the kernel
-// run once more in a guest, where the driver is there, all in one. As many guests as there
-// are cores, at most 4, run side by side: each waits for much of its time. After a failed
-// test the rest of its group continues in a fresh guest, and a kernel that complained fails
-// the group. The group Power is another matter: each of its tests runs in many lives of one
-// machine, whose power is cut.
+// There are two kinds of tests. Scenarios (package scenario) are named TestGroup_What. Each group gets a guest, and
+// small groups share one. The tests of packages that talk to the kernel run once more in one further guest, which has
+// the driver.
+//
+// One guest runs for each core, and at most 4 at once. After a failed test the rest of its group continues in a fresh
+// guest. A kernel warning fails the group. Each test of the group Power runs in many boots of one machine, with a power
+// cut between them.
 package main
 
 import (

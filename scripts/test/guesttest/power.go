@@ -15,10 +15,10 @@ import (
 	"github.com/urbd/urbd/scripts/test/guest/nbd"
 )
 
-// powerGroup is the group whose tests run in many lives of one machine.
+// powerGroup is the group whose tests run in many boots of one machine.
 const powerGroup = "Power"
 
-// What its machines have: a disk for each of two nodes.
+// These constants describe the machines of that group, which have a disk for each of two nodes.
 const (
 	powerDisks  = 2
 	powerDiskMB = 320
@@ -28,12 +28,12 @@ const (
 // machine outlives its power cuts: disks with a volatile cache, and a directory.
 type machine struct {
 	o     options
-	dir   string // with the ledger, and a folder with the logs of each life
+	dir   string // It has the ledger, and a folder with the logs of each boot.
 	disks [powerDisks]*nbd.Disk
 	rand  *rand.Rand
 }
 
-// runPower runs each test of g in lives of a machine of its own.
+// runPower runs each test of g in the boots of a machine of its own.
 func runPower(ctx context.Context, o options, g group, out *reporter) {
 	for _, j := range g.jobs {
 		for _, test := range j.tests {
@@ -54,8 +54,8 @@ func runPower(ctx context.Context, o options, g group, out *reporter) {
 	}
 }
 
-// live lives o.cuts times until the power is cut, and then to the end. A life in which
-// the emulator broke the kernel is lived again.
+// live boots the machine o.cuts times and cuts its power, and then once more to let the test end. A boot in which the
+// emulator has broken the kernel is repeated.
 func (m *machine) live(ctx context.Context, p program, test string, out *reporter) error {
 	if err := m.before(0); err != nil {
 		return err
@@ -91,8 +91,8 @@ func (m *machine) cut() (lost int) {
 	return lost
 }
 
-// before makes the machine one in which life can begin again: the first begins with
-// empty disks, the others with what the one before and the fault left.
+// before prepares the machine for a boot, or for its repetition. The first boot has empty disks, and each later one has
+// what the power cut has left of the boot before.
 func (m *machine) before(life int) error {
 	if life > 0 {
 		m.cut()
@@ -111,8 +111,7 @@ func (m *machine) loaded(life int) string {
 
 func (m *machine) logs(life int) string { return filepath.Join(m.dir, fmt.Sprintf("life-%d", life)) }
 
-// one is one life. It returns nil when the power was cut as planned or, in the last
-// life, the test passed.
+// one runs one boot. It returns nil if the power was cut as planned or, in the last boot, if the test has passed.
 func (m *machine) one(ctx context.Context, p program, test string, life int) error {
 	if err := errors.Join(os.RemoveAll(m.logs(life)), os.MkdirAll(m.dir, 0o755)); err != nil {
 		return err

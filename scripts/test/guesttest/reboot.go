@@ -11,18 +11,18 @@ import (
 	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
-// rebootGroup is the group whose tests have systemd as process 1 of their machine and reboot it.
-// They run in each of its lives, until they end.
+// rebootGroup is the group whose tests reboot their machine, which has systemd as process 1. Such a test runs again
+// after each boot, until it ends.
 const rebootGroup = "Reboot"
 
-// Its machines have two disks for each of two nodes, and come to an end.
+// The machines of that group have two disks for each of two nodes, and a limit on their boots.
 const (
 	rebootDisks  = 4
 	rebootDiskMB = 64
 	rebootLives  = 5
 )
 
-// runReboots runs each test of g in the lives of a machine of its own.
+// runReboots runs each test of g in the boots of a machine of its own.
 func runReboots(ctx context.Context, o options, g group, out *reporter) {
 	for _, j := range g.jobs {
 		for _, test := range j.tests {

@@ -12,8 +12,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/interop/rows"
 )
 
-// otherData are lines by which a row says that a pair holds or read other data than it
-// should.
+// otherData matches the lines in which a row reports that a pair has stored or read wrong data.
 var otherData = regexp.MustCompile(`(?m)^.*( data is "|, "[ABC]+ read .*said is "|the disks differ).*$`)
 
 // grave returns why a row that failed may not run again: other data, or a panic. The logs
@@ -37,8 +36,8 @@ func grave(said string, logs []string) string {
 	return ""
 }
 
-// panicked is what a daemon of ours leaves in its log. Rows have I/O fail on purpose, so
-// other words mean nothing there.
+// panicked matches a panic in the log of an urbd daemon. Rows make I/O fail on purpose, so other errors in that log
+// mean nothing.
 var panicked = regexp.MustCompile(`(?m)^.*(^panic: |^fatal error: |engine died).*$`)
 
 // repeat runs each row that failed once more, alone. One that passes then counts as passed,

@@ -14,8 +14,7 @@ import (
 // diskMB is the size of lower disks: a few extents of the activity log.
 const diskMB = 16
 
-// inside runs rows in a guest. Their order counts for nothing: a row leaves a pair as it
-// found it.
+// inside runs rows in a guest. Their order does not matter, because a row leaves a pair as it found it.
 func inside(o options, all []*rows.Row) {
 	t := &host{}
 	failed := false
@@ -134,7 +133,7 @@ func expected(pairs []*pair.Cluster, all []*rows.Row) (n int) {
 	return n
 }
 
-// verdict compares what the pairs made of a row with what the first of them did.
+// verdict compares each pair's outcome of a row with that of the first pair.
 func verdict(o options, r *rows.Row, outcomes []rows.Outcome) bool {
 	slices.SortFunc(outcomes, func(a, b rows.Outcome) int { return strings.Compare(a.Pair, b.Pair) })
 	text, ok := rows.Compare(outcomes)

@@ -41,8 +41,8 @@ func (t *results) readRules(path string) {
 	}
 }
 
-// reportRules says which rules kernels reported. That a rule stays away which a row was
-// written for is a failure.
+// reportRules prints the rules that kernels have reported. It is a failure if a rule that a row tests is not among
+// them.
 func (t *results) reportRules(o options, all []*rows.Row) {
 	var hit, missed []string
 	for _, rule := range rows.HandshakeRules {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// host is what a lab needs of a test.
+// host implements lab.TB outside of a test.
 type host struct {
 	failed   bool
 	cleanups []func()

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Puts urbd on the cluster of rig.sh, as the manual says, and has the load and its judge.
+# Puts urbd on the cluster of rig.sh, as the manual says, and has the load and its checks.
 #
 # The nodes have no ublk. So the daemons serve NBD sockets, of which nbdfuse and a loop device make block
 # devices. Such a device waits for the next daemon as ublk's does, but shows a growth only when it is made again.
@@ -47,7 +47,7 @@ rolled_out() {
 health() { kubectl -n urbd exec deployment/urbd-csi-controller -- urbd-csi health --now 2>&1; }
 healthy() { TIMEOUT=300 PAUSE=2 await quiet health || fail "the volumes stay unwell: $(story)"; }
 
-# story: what a failure needs for its explanation.
+# story: prints what is needed to explain a failure.
 story() {
 	echo
 	kubectl get pods,pvc -A -o wide

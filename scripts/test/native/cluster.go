@@ -142,7 +142,7 @@ func (c *Cluster) InSync() {
 	c.Each((*Node).AwaitTakeOver)
 }
 
-// synced is Status.Synced, where some nodes are meant to have no disks.
+// synced is Status.Synced for a cluster in which some nodes are meant to have no disks.
 func (c *Cluster) synced(n *Node, s *Status) bool {
 	if len(c.o.Diskless) == 0 {
 		return s.Synced()

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/scripts/lab"
 )
 
-// This file damages lower disks silently, and tells a daemon's false alarms from its true ones.
+// This file corrupts lower disks silently, and checks that a daemon reports checksum mismatches only for those blocks.
 
 // Corrupt changes one bit of the lower disk of a volume at each of some offsets, without the daemon's knowledge. The change
 // outlasts a loss of power.
@@ -22,7 +22,7 @@ func (n *Node) Corrupt(volume int, offsets ...int64) {
 	}
 }
 
-// Overwrite is Rot with whole blocks that are given.
+// Overwrite is like Corrupt, but writes the given whole blocks.
 func (n *Node) Overwrite(volume int, offset int64, blocks []byte) {
 	n.t.Helper()
 	n.ExpectMismatches(offset, len(blocks))
@@ -62,7 +62,8 @@ func (n *Node) BlockOnDisk(volume int, offset int64) []byte {
 // the test has never damaged such a block.
 func (n *Node) Mismatches() (count int, _ error) { return n.mismatchesIn(n.daemon.Log()) }
 
-// TakeMismatches is Mismatches for the time since its last call. All damage has to be mended by now, and is forgotten.
+// TakeMismatches is Mismatches for the time since its last call. All corruption has to be repaired by now, and is
+// forgotten.
 func (n *Node) TakeMismatches() (count int, err error) {
 	log := n.daemon.Log()
 	count, err = n.mismatchesIn(log[n.mismatchesTaken:])

@@ -17,7 +17,7 @@ type Figures struct {
 	Requests    int64  `json:"-"` // of applications, which the daemon has in its hands
 }
 
-// Figures asks the daemon: events tell them when they like.
+// Figures asks the daemon for the current figures. Events report them only now and then.
 func (n *Node) Figures(volume int) Figures {
 	n.t.Helper()
 	var all []struct {

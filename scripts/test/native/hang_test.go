@@ -9,8 +9,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
-// The disk of a Primary hangs. It is given up, and another one takes its place at once: the
-// application sees neither. What the old disk was asked for it does later, to itself.
+// The disk of a Primary hangs. It is given up and replaced at once, and the application notices neither. The old disk
+// completes its requests later, which must not affect the new one.
 func TestReplaceHangingDisk(t *testing.T) {
 	c := New(t, Options{Faults: true, Spare: 1, DiskMB: 16})
 	a, b := c.Nodes[0], c.Nodes[1]

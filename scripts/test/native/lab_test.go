@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/scripts/lab"
 )
 
-// The lab itself, without urbd.
+// These tests check the lab itself, without urbd.
 
 func TestLab_NodesAreApart(t *testing.T) {
 	NeedCell(t)

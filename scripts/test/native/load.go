@@ -67,8 +67,8 @@ func (l *Load) isGuests(at, n int) bool {
 	return false
 }
 
-// reserved are blocks of a request whose node died with it: a peer may still do it, after what
-// is written to that. A cluster fences a node before others touch what it had.
+// reserved are the blocks of a request that was in flight when its node died. A peer may still carry it out, even after
+// a later write to those blocks. A real cluster fences a node before others write to its blocks.
 type reserved struct{ at, n int }
 
 // Start runs requests to a volume of n, which is Primary, until Halt or until the

@@ -84,8 +84,8 @@ func onDisk(t *testing.T, path string, do func(*os.File) error) {
 	}
 }
 
-// A Primary's daemon is killed: what its activity log names is synchronised again, no more,
-// no less. The real drbdmeta says what the log names, although the log has a tally that DRBD does not know.
+// A Primary's daemon is killed, and exactly the extents of its activity log are synchronised again. The real drbdmeta
+// lists those extents, although the log has a sequence number that DRBD does not know.
 func TestActivityLogIsResynced(t *testing.T) {
 	const beyond = 16*4096 - 65496 // KiB of the last extent beyond the end of the device
 	c := New(t, Options{})

@@ -10,8 +10,8 @@ import (
 
 var noted sync.Once
 
-// noteSources looks at the project's folders. The go command sees that, and doesn't take
-// a result from its cache when the programs under test have changed.
+// noteSources accesses the project's folders. The go command records that, and so does not use a cached test result
+// when the programs under test have changed.
 func noteSources(t testing.TB) {
 	noted.Do(func() {
 		root, err := moduleRoot()

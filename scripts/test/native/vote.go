@@ -11,11 +11,12 @@ import (
 // VotesDir is where a node keeps the votes of the resource.
 const VotesDir = "/var/lib/urbd/votes/" + Resource
 
-// lineageAt is the place of the record's lineage in the file of a vote. Releases read that file, so it cannot move.
+// lineageAt is the offset of the record's incarnation in the file of a vote. Releases read that file, so it cannot
+// move.
 const lineageAt = 32
 
-// Lineage returns the number that all records of the first volume have in common until one of them ends. It is
-// that of the node's stored vote, and 0 if the node has stored no record.
+// Lineage returns the incarnation of the first volume's record: the number that all records have in common until one of
+// them ends. It is that of the node's stored vote, and 0 if the node has stored no record.
 func (n *Node) Lineage() uint64 {
 	n.t.Helper()
 	return n.LineageOf(Resource)

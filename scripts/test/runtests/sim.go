@@ -10,17 +10,17 @@ import (
 	"strings"
 )
 
-// A series is simulations with the seeds from 1 on, always the same: what judges a change must not hang on chance.
-// "make sim" runs others. "make test" runs the short sample, and "make test-all" both.
+// A series is a set of simulations with fixed seeds from 1 on, so that whether a change passes does not depend on
+// chance. "make sim" runs other seeds. "make test" runs the short sample, and "make test-all" both samples.
 type series struct {
 	stage, flags string
 	short, full  sample
 	hasClaims    bool // The full sample has to come across everything that the simulator claims to test.
 }
 
-// A sample is the first seeds of a series. Its digest is the sum of everything that happens in them. A change that is to keep
-// behaviour keeps all digests. One that corrects a defect, or makes the simulations different, puts the new sums here and
-// names the reason in its message; the flag -digests tells which seeds differ.
+// A sample is the first seeds of a series. Its digest is a hash of everything that happens in their runs. A change that
+// preserves behaviour keeps all digests. One that corrects a defect, or changes the simulations, puts the new digests
+// here and gives the reason in its commit message. The flag -digests shows which seeds differ.
 type sample struct {
 	seeds  int
 	digest string
@@ -40,11 +40,11 @@ var allSeries = []series{
 	{"sim without options", "-defaults", sample{12, "17e6a7487e86ef54"}, sample{100, "89b8c500f00ec8f4"}, false},
 }
 
-// A knownFailure is a life that fails with the message says, and whose cause has been looked into.
+// A knownFailure is a run that fails with the message in says, and whose cause is understood.
 type knownFailure struct{ says, reason string }
 
-// knownFailures lists such lives by stage and seed. A listed life that passes, or fails with another message, fails the
-// run. None may be listed for a lost write, two writers, or disks that differ without a bit.
+// knownFailures lists such runs by stage and seed. A listed run that passes, or fails with another message, fails the
+// stage. None may be listed for a lost write, two writers, or disks that differ without a dirty bit.
 var knownFailures = map[string]map[uint64]knownFailure{}
 
 // simulate runs the samples of this run's tier, a seed as a test, and the sweep.

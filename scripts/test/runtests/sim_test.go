@@ -21,7 +21,7 @@ never hit: uuid rule 41
 	}
 }
 
-// Other lives than those of the last commit are a finding, too.
+// A digest that differs from the committed one is a failure too.
 func TestOtherLives(t *testing.T) {
 	var got outcome
 	got.readLives("sim", livesDigest, strings.NewReader("300 seeds, 0 failed, 41s; 623411 requests, 52h0m0s simulated, digest 0123\n"))

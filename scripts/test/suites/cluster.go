@@ -35,7 +35,7 @@ type cluster struct {
 	*lab.Lab
 	alice   *lab.Node
 	daemons []*lab.Proc
-	judged  []int // How much of each daemon's log has been judged.
+	judged  []int // How much of each daemon's log has been checked.
 	sizes   [len(resources)]int64
 }
 

@@ -50,8 +50,8 @@ func outcomeOfBlktests(result string, status int) outcome {
 
 var lostState = regexp.MustCompile(`(?m)^.*(connection state|disk state).*$`)
 
-// troubleInLog returns the first line by which a daemon tells of a changed connection or disk, or of a wrong checksum.
-// A resync or a mend would hide such a fault from the other judges.
+// troubleInLog returns the first line in which a daemon reports a changed connection or disk, or a checksum mismatch. A
+// resync or a repair would hide such a fault from the other checks.
 func troubleInLog(log string) string {
 	if alarms := lab.Mismatches(log); len(alarms) > 0 {
 		return alarms[0].Line

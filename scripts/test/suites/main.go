@@ -3,7 +3,7 @@
 //	go run ./scripts/test/suites -suite xfstests -tree ../xfstests -fs xfs -tests generic/013
 //
 // The suite comes as a built tree, and is not changed. A guest has two nodes with disks and a tie-breaker, set up as
-// "urbdadm init" does it. A test passes only if three judges agree:
+// "urbdadm init" does it. A test passes only if three checks agree:
 //
 //	the suite    its own verdict
 //	the daemons  no connection or disk was lost, and no block has failed its checksum

@@ -161,7 +161,8 @@ func (r *run) runGuest(ctx context.Context, fs string, tests []string) (done int
 
 func diskFile(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("disk%d", i)) }
 
-// follow judges each report of a guest, and tells the guest whether to go on. good are the names of the tests that have passed.
+// follow checks each report of a guest, and tells the guest whether to go on. good are the names of the tests that have
+// passed.
 func (r *run) follow(reports io.Reader, fs, dir string) (done int, good []string, hasFailed bool) {
 	defer io.Copy(io.Discard, reports)
 	lines := bufio.NewScanner(reports)

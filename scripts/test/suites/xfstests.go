@@ -24,7 +24,7 @@ type xfstestsRun struct {
 	*cluster
 	check    *lab.Proc
 	timeout  time.Duration // How long a test may take.
-	judged   int           // How much of the output has been judged.
+	judged   int           // How much of the output has been checked.
 	isFrozen bool          // The file system that all tests share is mounted, and frozen.
 }
 

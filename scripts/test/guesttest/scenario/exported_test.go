@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/scripts/lab"
 )
 
-// These tests are about users of a device that /proc does not show, or of whom no event tells.
+// These tests are about users of a device that /proc does not show, or that cause no event.
 
 // A volume is exported by the NVMe target, which has neither a descriptor nor a claim. Its node stays
 // Primary between the initiator's writes. Another resource is not affected.

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/scripts/lab"
 )
 
-// Above dm-integrity, a block that has rotted is a read error. So two disks are enough to mend it.
+// Above dm-integrity, a corrupt block is a read error. So two disks are enough to repair it.
 func TestEcosystem_DMIntegrity(t *testing.T) {
 	c := newCluster(t, resource{sizeMB: 32, kept: true, pingInt: 10, modules: []string{"dm_integrity", "crc32c_generic"}})
 	for _, h := range c.both() {

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/scripts/lab"
 )
 
-// The lab itself, without urbd: what the other scenarios stand on.
+// These tests check the lab itself, without urbd. The other scenarios depend on it.
 
 func TestLab_CutAndHeal(t *testing.T) {
 	l := lab.New(t, lab.Options{Disks: -1})

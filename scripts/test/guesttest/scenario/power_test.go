@@ -20,16 +20,15 @@ import (
 	"github.com/urbd/urbd/scripts/lab"
 )
 
-// These tests are run by guesttest in many lives of one machine, whose power is cut
-// while files are written, over disks with a volatile cache. URBD_POWER_LIFE counts
-// them from 0, URBD_POWER_LAST marks the one that is not cut, the directory
-// URBD_POWER_DIR outlives them all.
+// guesttest runs these tests in many boots of one machine, whose disks have a volatile cache. It cuts the power while
+// files are being written. URBD_POWER_LIFE counts the boots from 0, and URBD_POWER_LAST marks the last one, which has
+// no power cut. The directory URBD_POWER_DIR outlasts all of them.
 
 func TestPower_Ext4(t *testing.T) { powerLife(t, "ext4", 64) }
 func TestPower_Xfs(t *testing.T)  { powerLife(t, "xfs", 320) }
 
-// powerLife finds what earlier lives fsynced, a clean file system, equal replicas and no block that fails its
-// checksum, and writes until the power is cut.
+// powerLife is one boot. It checks that everything fsynced in earlier boots is there, that the file system is clean,
+// that the replicas are equal, and that no block fails its checksum. Then it writes until the power is cut.
 func powerLife(t *testing.T, fs string, sizeMB int) {
 	dir := os.Getenv("URBD_POWER_DIR")
 	life, err := strconv.Atoi(os.Getenv("URBD_POWER_LIFE"))
@@ -73,8 +72,8 @@ func powerLife(t *testing.T, fs string, sizeMB int) {
 	}
 }
 
-// renewSums has every block read, and fails the test if one has not fitted its checksum in this life. The disks then store
-// the checksums of all blocks, so the next cut finds some that the writes must have made void.
+// renewSums has every block read, and fails the test if one has failed its checksum since this boot. The disks then
+// store the checksums of all blocks, so that the next power cut meets some that writes must have invalidated.
 func (c *cluster) renewSums() {
 	c.t.Helper()
 	lab.Eventually(c.t, 3*time.Minute, "a whole scrub", func() error { // The daemon may be running one of its own.
@@ -102,7 +101,7 @@ type writer struct {
 }
 
 const (
-	powerNoise   = time.Minute // longer than any life after it
+	powerNoise   = time.Minute // This is longer than any boot goes on afterwards.
 	powerWriters = 4
 	powerFiles   = 12        // of each writer
 	powerSize    = 192 << 10 // at most, of a file

@@ -115,7 +115,8 @@ head -c 16M /dev/urandom >/mnt/data
 sha256sum /srv/data /mnt/data >` + m.kept + `/sums`)
 }
 
-// reboot does not return: the test ends with the machine. In its next life it finds how that went.
+// reboot does not return, because the test ends with the machine. After the next boot the test checks how the shutdown
+// went.
 func (m *machine) reboot() {
 	m.t.Helper()
 	open, err := os.Open(m.kept) // keeps it mounted

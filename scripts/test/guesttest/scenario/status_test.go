@@ -82,7 +82,7 @@ func (s *status) String() string {
 	return b.String()
 }
 
-// What to wait for.
+// These are the conditions that a test can wait for.
 
 func synced(s *status) bool {
 	return s.conn() == "Connected" && s.each(func(v *volume) bool {
@@ -117,8 +117,8 @@ func (h *host) tryStatus() (*status, error) {
 	return &all[0], nil
 }
 
-// await waits until h's status is as wanted, and returns it. Events tell when it may
-// be so: a look at the status is a process.
+// await waits until h's status is as wanted, and returns it. Each poll starts a process, so await polls when an event
+// comes.
 func (h *host) await(what string, ok func(*status) bool) *status {
 	h.t.Helper()
 	return h.awaitFor(30*time.Second, what, ok)
@@ -127,7 +127,7 @@ func (h *host) await(what string, ok func(*status) bool) *status {
 // awaitFor is await with a limit (scaled) of its own.
 func (h *host) awaitFor(limit time.Duration, what string, ok func(*status) bool) (s *status) {
 	h.t.Helper()
-	const timeout = 2 * time.Second // at most between two looks
+	const timeout = 2 * time.Second // The longest time between two polls.
 	var looked time.Time
 	err := errNotYet
 	lab.Eventually(h.t, limit, h.Name+": "+what, func() error {

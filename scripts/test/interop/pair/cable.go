@@ -25,7 +25,7 @@ func (p *Pair) Cut() {
 	p.lab().Loopback(lab.Netem{Loss: 100})
 }
 
-// Slow has the line between the nodes carry so many Mbit per second, until Mend.
+// Slow limits the link between the nodes to so many Mbit per second, until Reconnect.
 func (p *Pair) Slow(mbit int) {
 	p.slow = true
 	if n := p.ownCable(); n != nil {

@@ -18,7 +18,7 @@ type Cluster struct {
 	Pairs []*Pair // AB, AC, BC
 }
 
-// Names3 are the clusters of three; the first says what is right.
+// Names3 are the clusters of three nodes. The first one is the reference.
 var Names3 = []string{"999", "9u9", "9uu", "u99", "uu9"}
 
 // NewCluster makes the cluster called name from the nodes of l and starts its daemons.

@@ -92,7 +92,7 @@ func (n *Node) CreateMD(options ...string) error {
 // they are.
 func (n *Node) SetSize(bytes uint64) error { return n.Lower().Resize(int64(bytes >> 9)) }
 
-// Poke changes data on the lower disk behind everybody's back. b is aligned.
+// Poke writes directly to the lower disk, bypassing DRBD and urbd. b is aligned.
 func (n *Node) Poke(from uint64, b []byte) error {
 	f, _, err := n.openRaw(os.O_WRONLY)
 	if err != nil {

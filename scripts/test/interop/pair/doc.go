@@ -1,5 +1,5 @@
-// Package pair is two or three DRBD nodes in one guest, each either kernel DRBD or urbd,
-// behind one vocabulary of commands and one view of their state.
+// Package pair runs two or three DRBD nodes in one guest, each either kernel DRBD or urbd. It gives both kinds the same
+// commands, and reports their state in the same form.
 //
 //	          Node A                               Node B
 //	kernel: drbdsetup-84, /proc/drbd     urbd: daemon in a network namespace,
@@ -7,7 +7,6 @@
 //	          |  lower disk                          |  lower disk
 //	          '------------- TCP over the lab's switch ---------'
 //
-// Meta data are v08 beside 8.4 and v09 beside 9, so that a disk can change hands. What a
-// command is called and what a state is called are DRBD 8.4's: a script that runs on
-// two kernel nodes runs on any pair.
+// The meta data are v08 beside DRBD 8.4 and v09 beside DRBD 9, so that a disk can move between the two kinds. Commands
+// and states have the names of DRBD 8.4, so a script for two kernel nodes runs on any pair.
 package pair

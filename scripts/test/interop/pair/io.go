@@ -57,7 +57,7 @@ func (n *Node) Read(s Span) (string, error) {
 	return fmt.Sprintf("%08x", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))), err
 }
 
-// Discard gives s back.
+// Discard discards the range s.
 func (n *Node) Discard(s Span) error { return n.ranged(unix.BLKDISCARD, s) }
 
 // Zero writes zeroes without sending them.

@@ -22,8 +22,8 @@ import (
 // kernel9 drives the module of DRBD 9 by its drbdsetup, which takes the same words as ours.
 type kernel9 struct{ kernel }
 
-// Pairs with kernel DRBD 9; the first says what is right. Its module and the in-tree one can't
-// be loaded together.
+// These are the pairs with kernel DRBD 9, and the first one is the reference. Its module cannot be loaded together with
+// the in-tree one.
 var Names9 = []string{"99", "9u", "u9"}
 
 const drbdsetup = programs + "/drbdsetup"
@@ -61,8 +61,8 @@ func (kernel9) awaitFreed(n *Node) {
 	}
 }
 
-// own makes command lines for a daemon of ours, whose resource is in a namespace, such for the
-// kernel, which has those of all nodes.
+// own adapts command lines from urbd to the kernel. A daemon has one node's resource in its own namespace, while the
+// kernel has the resources of all nodes.
 func (kernel9) own(n *Node, lines [][]string) [][]string {
 	for _, line := range lines {
 		for i, word := range line {
@@ -129,8 +129,8 @@ func ask9(m *genl.Message, flags int) ([][]byte, error) {
 	return req.Execute(unix.NETLINK_GENERIC, 0)
 }
 
-// connection is the state of a connection that does not replicate, in 8.4's words. No file has it,
-// and a process for each look would take most of the guest's time.
+// connection returns the state of a connection that does not replicate, by its name in DRBD 8.4. No file has it, and a
+// process for each poll would take most of the guest's time.
 func (kernel9) connection(n *Node) (string, error) {
 	answers, err := ask9(genl.NewMessage(genl.CmdGetConnections, genl.NoMinor, 0), unix.NLM_F_DUMP)
 	if err != nil {

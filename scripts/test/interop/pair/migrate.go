@@ -2,9 +2,8 @@ package pair
 
 import "github.com/urbd/urbd/scripts/lab"
 
-// Migrate hands n's lower disk, with all that is on it, to a node of the other kind: on
-// host, which is where that one lives. The peer goes on meanwhile; if it is Primary,
-// its application notices nothing.
+// Migrate hands n's lower disk, with all that is on it, to a node of the other kind, which runs on host. The peer goes
+// on meanwhile. If it is Primary, its application notices nothing.
 func (n *Node) Migrate(host *lab.Node) error {
 	peer := n.peer
 	if err := peer.Do("disconnect"); err != nil {

@@ -32,7 +32,7 @@ type Node struct {
 	made []string // options that the connection was made with, nil once they were changed
 }
 
-// member is what a node is whichever peer it faces.
+// member is the part of a node that does not depend on the peer that it faces.
 type member struct {
 	*lab.Node
 	Label string // "A", "B" or "C"
@@ -169,8 +169,8 @@ func (n *Node) Do(verb string, args ...string) error {
 	return err
 }
 
-// State is what the node says of its volume. A daemon that is stopped says nothing, and
-// who asks it would wait for as long.
+// State returns the state that the node reports for its volume. A stopped daemon is not asked, because the caller would
+// block until it runs again.
 func (n *Node) State() (State, error) {
 	if n.hung && n.Kind == Urbd {
 		return State{Conn: "Stopped"}, nil

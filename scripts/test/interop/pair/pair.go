@@ -16,7 +16,7 @@ type Pair struct {
 	slow bool
 }
 
-// Reference is the pair that says what is right: two kernel nodes.
+// Reference is the pair of two kernel nodes, whose behaviour counts as correct.
 const Reference = "kk"
 
 // Names are the pairs there can be.
@@ -67,7 +67,7 @@ func (p *Pair) Defaults() {
 // Each does something on both nodes at once.
 func (p *Pair) Each(do func(*Node) error) error { return each(p.Both(), do) }
 
-// pollEvery is the pause between two looks at the states.
+// pollEvery is the pause between two polls of the states.
 const pollEvery = 100 * time.Millisecond
 
 // States asks both nodes.
@@ -80,7 +80,7 @@ func (p *Pair) States() (s [2]State, err error) {
 	return s, err
 }
 
-// LateError is that nodes did not come to where they were waited for.
+// LateError reports that nodes have not reached the awaited state in time.
 type LateError struct {
 	What   string
 	Limit  time.Duration
@@ -94,7 +94,7 @@ func (e *LateError) Error() string {
 
 // Await waits until ok holds for what both nodes say.
 func (p *Pair) Await(limit time.Duration, what string, ok func(a, b State) bool) error {
-	// Looks cost the guest's time, which the nodes need: the longer it takes, the fewer.
+	// Polls take CPU time from the nodes, so they get rarer as the wait goes on.
 	start := time.Now()
 	for end := start.Add(lab.Scale(limit)); ; time.Sleep(pollEvery + min(time.Since(start)/8, time.Second)) {
 		s, err := p.States()
@@ -137,7 +137,7 @@ func (p *Pair) settled(a, b State) bool {
 	return a.Linked() == b.Linked() && (!a.Linked() || a.sees(b) && b.sees(a))
 }
 
-// sees tells whether what s says of its peer is what the peer says of itself.
+// sees reports whether s's view of its peer matches the peer's own state.
 func (s State) sees(peer State) bool {
 	return s.PeerRole == peer.Role && s.PeerDisk == peer.Disk
 }

@@ -40,7 +40,7 @@ func (p *Pair) Through() (*Proxy, error) {
 	return x, nil
 }
 
-// proxyAddress is held by the pair that looks whether the address is there.
+// proxyAddress is held by a pair while it checks whether the address exists.
 var proxyAddress sync.Mutex
 
 func addProxyAddress(p *Pair) error {

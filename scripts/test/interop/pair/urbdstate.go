@@ -20,8 +20,8 @@ type urbdView struct {
 	bits genl.PeerDeviceStatistics
 }
 
-// dial opens an admin socket in the node's network namespace. It stays there, whoever
-// uses it: looks at the state need no process.
+// dial opens an admin socket in the node's network namespace. The socket stays in that namespace whichever thread uses
+// it, so a poll of the state starts no process.
 func (n *Node) dial() (c *netlink.Client, err error) {
 	if e := n.Inside(func() { c, err = netlink.Dial() }); e != nil {
 		return nil, e
@@ -116,8 +116,8 @@ func (v *urbdView) state84() State {
 	return s
 }
 
-// flags84 are the letters at the end of a line of /proc/drbd, without the last one: when
-// updates of the activity log are worth while is everybody's own business.
+// flags84 returns the flag letters at the end of a line of /proc/drbd. It omits the last one, because each
+// implementation decides for itself when to suspend updates of the activity log.
 func (v *urbdView) flags84() string {
 	letters := []byte("r----")
 	if v.res.Susp || v.res.SuspNoD || v.res.SuspFen || v.res.SuspQuorum {

@@ -6,15 +6,14 @@ import (
 	"strconv"
 )
 
-// HandshakeRules are the rules of drbd_uuid_compare that two nodes of level 101 can come
-// to: all that 8.4.11 has. Some have ends that they cannot come to: below level 91, or
-// 96, rules 34 to 37, 51 and 71 say otherwise (-1091, other UUIDs are compared), and
-// rule 41 wants a peer with DRBD_FF_WSAME; 8.4.11 offers both unasked, and so do we.
-// Rules 38 and 39 are DRBD 9's.
+// HandshakeRules are the rules of drbd_uuid_compare that two nodes at level 101 can reach, which are all that 8.4.11
+// has. Some branches are out of reach. Below level 91 or 96, rules 34 to 37, 51 and 71 return -1091 or compare other
+// UUIDs. Rule 41 needs a peer with DRBD_FF_WSAME, which 8.4.11 and urbd always offer. Rules 38 and 39 exist only in
+// DRBD 9.
 var HandshakeRules = []int{10, 20, 30, 34, 35, 36, 37, 40, 41, 50, 51, 60, 70, 71, 80, 90, 100}
 
-// ruleName is how rows are called that were written for rules: rule-A-B, A's and B's, or
-// rule-N, if they come to the same.
+// ruleName matches the name of a row that tests rules: rule-A-B for the rules of nodes A and B, or rule-N if both reach
+// the same rule.
 var ruleName = regexp.MustCompile(`^rule-(\d+)(?:-(\d+))?(?:-|$)`)
 
 // Claims tells whether the row was written for a rule.

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// Compare compares outcomes with the first one, which is that of two kernel nodes
-// unless it was left out, and tells where they part. It returns "" and true if they do
-// not.
+// Compare compares outcomes with the first one, which is that of two kernel nodes unless it was left out, and describes
+// where they diverge. It returns "" and true if they agree.
 func Compare(outcomes []Outcome) (text string, same bool) {
 	var b strings.Builder
 	if len(outcomes) == 0 {

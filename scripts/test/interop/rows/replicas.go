@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/interop/pair"
 )
 
-// This file looks at the lower disks.
+// This file reads and compares the lower disks.
 
 // sameData compares all data of the nodes that are meant to have a disk, byte by byte.
 func (r *run) sameData(args []string) (string, error) {
@@ -43,7 +43,7 @@ func (r *run) arrived(p *pair.Pair) error {
 	})
 }
 
-// sealed is a block that rows with seals leave alone, and its extent of the activity log.
+// sealed is the block that the step "seal" writes. Rows with that step leave its whole activity-log extent alone.
 var sealed = span{From: 15 << 20, Length: 4096}
 
 func sealOf(n *pair.Node) []byte {
@@ -52,12 +52,13 @@ func sealOf(n *pair.Node) []byte {
 	return b
 }
 
-// seal makes a block differ from node to node behind DRBD's back: a full resync breaks the seal.
+// seal writes a marker to a node's lower disk, bypassing DRBD. The marker differs from node to node, so a full resync
+// destroys it.
 func (r *run) seal(n *pair.Node, _ []string) (string, error) {
 	return "", n.Poke(sealed.From, sealOf(n))
 }
 
-// unseal takes away the seal, which has to be whole.
+// unseal checks that the marker is intact, and removes it.
 func (r *run) unseal(n *pair.Node, _ []string) (string, error) {
 	b, err := n.Data(sealed)
 	if err != nil {

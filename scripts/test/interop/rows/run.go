@@ -34,7 +34,7 @@ type run struct {
 	app     *churn
 }
 
-// Outcome is what a pair made of a row.
+// Outcome is the result of a row on one pair.
 type Outcome struct {
 	Pair  string
 	Seen  []Seen
@@ -257,8 +257,8 @@ func (r *run) look(line, said string) (Seen, error) {
 	return seen, nil
 }
 
-// apart makes one of two nodes that were refused by each other: who was told so by a
-// connection that broke, before it came to see it itself, tries again for ever.
+// apart treats the two states of nodes that have refused each other as equal. A node whose connection breaks before it
+// has seen the reason itself keeps trying to connect.
 func apart(s [2]pair.State) [2]pair.State {
 	if s[0].Conn == "StandAlone" && s[1].Conn == "WFConnection" || s[0].Conn == "WFConnection" && s[1].Conn == "StandAlone" {
 		s[0].Conn, s[1].Conn = "StandAlone", "StandAlone"

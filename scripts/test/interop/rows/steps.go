@@ -61,7 +61,7 @@ var pairSteps = map[string]func(*run, []string) (string, error){
 			return errA == nil && errB == nil && a+b == 0
 		})
 	}),
-	// slow MBIT: what the line between the nodes carries per second, until it is mended.
+	// slow MBIT limits the rate of the link between the nodes, until the link is repaired.
 	"slow": func(r *run, args []string) (string, error) {
 		mbit, err := strconv.Atoi(args[0])
 		if err == nil {

@@ -16,8 +16,8 @@ const stormDepth = 4
 // stormBlock is the unit of a storm's writes in bytes; they have 1 to 8 of it.
 const stormBlock = 4096
 
-// storm OFFSET LENGTH COUNT: writes in one range that overlap each other. Which of them
-// wins is nobody's business, so what they leave is compared by same-data alone.
+// storm OFFSET LENGTH COUNT issues overlapping writes in one range. Any of them may win, so only the step same-data
+// compares the result.
 func (r *run) storm(n *pair.Node, args []string) (string, error) {
 	s, err := parseSpan(args)
 	if err != nil || len(args) < 3 || s.Length < 8*stormBlock {

@@ -13,8 +13,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// The service is a gateway to the volume's socket. Each machine has a clerk, who writes whenever the gateway lets it, also
-// while the machine is cut off. So a second writer would be seen.
+// The service is a gateway to the volume's socket. Each machine runs a client, the clerk, which writes whenever the
+// gateway lets it, also while the machine is cut off. So a second writer would be seen.
 
 const gatewaySocket = "/etc/gateway.sock"
 
@@ -85,7 +85,7 @@ func (s *site) work(ctx context.Context, client *native.Client, node string) {
 	}
 }
 
-// goesOn returns a look that succeeds when a second's worth of writes have been answered from now on.
+// goesOn returns a check that succeeds when a second's worth of writes have been answered from now on.
 func (s *site) goesOn() func() error {
 	before := s.ledger.mark().answered
 	return func() error {

@@ -32,7 +32,7 @@ type mark struct {
 	last             [blocks]int // The last answered write of each block.
 }
 
-// A ledger judges all reads and writes of the service. It is safe for several goroutines.
+// A ledger checks all reads and writes of the service. It is safe for concurrent use.
 type ledger struct {
 	mu      sync.Mutex
 	now     mark

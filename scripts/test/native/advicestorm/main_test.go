@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 		if err := run(); err != nil {
 			log.Fatal(err)
 		}
-	case os.Getenv("URBD_STORM") == "": // The tests of the judges need no machines.
+	case os.Getenv("URBD_STORM") == "": // The tests of the checkers need no machines.
 		os.Exit(m.Run())
 	default:
 		native.Main(m)

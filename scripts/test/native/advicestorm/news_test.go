@@ -41,7 +41,7 @@ var ofBusyHost = []string{"slow-disk", "slow-peer", "io-waits"}
 
 // explains reports whether a finding may have begun because of the trouble.
 func (t *trouble) explains(p piece) bool {
-	const lag = 20 * time.Second // A witness looks every 15 seconds, and a server's look may be from before the repair.
+	const lag = 20 * time.Second // A witness polls every 15 seconds, and a server's poll may be from before the repair.
 	isMeanwhile := !p.since.Before(t.began.Truncate(time.Second)) && (t.healed.IsZero() || p.since.Before(t.healed.Add(lag)))
 	isAboutIt := p.about == "" || slices.ContainsFunc(t.names, func(name string) bool { return name == p.sender || strings.Contains(p.about, name) })
 	return isMeanwhile && (isAboutIt && slices.Contains(t.kinds, familyOf(p.kind)) || slices.Contains(t.ofAnyNode, familyOf(p.kind)))

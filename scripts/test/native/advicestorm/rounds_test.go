@@ -52,7 +52,7 @@ func (s *site) loseTwo() {
 	}
 }
 
-// hideFaults plants one fault or two, and holds health and may-stop to what they promise beside them.
+// hideFaults injects one fault or two, and verifies what health and may-stop say while they last.
 func (s *site) hideFaults() {
 	order := s.r.Perm(3)
 	plantings := []func() *trouble{

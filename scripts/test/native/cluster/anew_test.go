@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// In the tests of this file all disks lose the generation that the votes name, and the administrator means that.
-// The cluster has to go on without "primary --force".
+// In these tests an administrator deliberately makes all disks lose the generation that the votes name. The cluster has
+// to go on without "primary --force".
 
 // The resource is made anew under its old name. All nodes still have their votes.
 func TestAnew_NewMetaDataOnAllDisks(t *testing.T) {

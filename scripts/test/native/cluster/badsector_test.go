@@ -136,7 +136,7 @@ func TestBadSector_OfAVerify(t *testing.T) {
 	}
 }
 
-// Two Secondaries have no Primary to mend for them until there is one.
+// With two Secondaries the repair waits until there is a Primary.
 func TestBadSector_WaitsForAPrimary(t *testing.T) {
 	c := layoutsOfTwo["tie-breaker"](t, native.Options{Faults: true, Net: "verify-alg sha256;"})
 	a, b := c.Nodes[0], c.Nodes[1]

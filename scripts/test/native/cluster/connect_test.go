@@ -60,8 +60,8 @@ func unbroken(t *testing.T, c *native.Cluster) {
 	}
 }
 
-// hold keeps back a packet of a node, and what follows it on its stream, until mend. held
-// waits until it was sent. The cluster needs 'tls no', or the packet cannot be recognised.
+// hold delays a packet of a node, and what follows it on its stream, until heal is called. held waits until the packet
+// was sent. The cluster needs 'tls no', or the packet cannot be recognised.
 func hold(t *testing.T, n *native.Node, volume uint16, code wire.Code) (held, heal func()) {
 	const magic100 = 0x8620ec20
 	hit, heal := n.Wire().Lose(binary.BigEndian.AppendUint64(nil, magic100<<32|uint64(volume)<<16|uint64(code)))

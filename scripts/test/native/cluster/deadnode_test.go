@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
-// This file measures how soon real daemons notice a dead node when the configuration names no time-outs.
+// This file measures how soon real daemons notice a dead node when the configuration names no timeouts.
 // The simulator checks the limits (replication/sim/vigilance_test.go), because its clock is exact.
 
 var (

@@ -1,4 +1,3 @@
-// Package cluster tries resources of three nodes that speak DRBD 9's dialect: real daemons on this
-// machine, as package native makes them. Its tests have the names of scenarios that DRBD 9 is
-// tried by.
+// Package cluster tests resources of three nodes in DRBD 9's dialect, with the real daemons of package native. Its
+// scenario tests are named after the situations in which DRBD 9 is tested.
 package cluster

@@ -92,8 +92,8 @@ func metaDataOfFirstRelease(t *testing.T, dir, format string) {
 	}
 }
 
-// metaDataOfCluster has this tree open three disks of a release, of which one has missed writes. From 0.3 on they have
-// tallies too, which a wrong reading would take for those of a disk that was set back, and copy that disk in full.
+// metaDataOfCluster has this tree open three disks of a release, of which one has missed writes. From 0.3 on their
+// activity logs have sequence numbers. If those were misread, a disk would count as rolled back, and be copied in full.
 func metaDataOfCluster(t *testing.T, dir string) {
 	c := madeBy(t, dir, "v09", native.Options{Nodes: hosts[:3]})
 	a, away := c.Nodes[0], c.Nodes[2]

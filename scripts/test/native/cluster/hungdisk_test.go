@@ -59,7 +59,8 @@ func TestHungDisk_OfASecondaryComesBack(t *testing.T) {
 	endWithEqualDisks(t, c, load)
 }
 
-// The disk comes back at once after its first hang. After the second it has to pause, and a detach ends its comeback.
+// The disk is reattached at once after its first hang. After the second it has to wait, and a detach cancels the
+// reattach.
 func TestHungDisk_OfThePrimaryComesBack(t *testing.T) {
 	c, load := loadedCluster(t)
 	a := c.Nodes[0]

@@ -106,14 +106,14 @@ func TestOldData_OpenBesideTwoPrimaries(t *testing.T) {
 	checkSameRecord()
 }
 
-// Alpha's votes are set back to the time when it was the only voter, as by a snapshot of its system disk. Its data
+// Alpha's votes are rolled back to the time when it was the only voter, as by a snapshot of its system disk. Its data
 // disk is untouched. It starts cut off from beta, which is Primary by now.
 func TestOldData_VoteIsOlderThanItsDisk(t *testing.T) {
 	t.Run("followed", func(t *testing.T) { playOldVote(t, true) })
 	t.Run("only met", func(t *testing.T) { playOldVote(t, false) })
 }
 
-// playOldVote has alpha follow beta into a later generation, or only meet it again, before its vote is set back.
+// playOldVote has alpha follow beta into a later generation, or only meet it again, before its vote is rolled back.
 func playOldVote(t *testing.T, followsBeta bool) {
 	c, a, b, tieBreaker := withTieBreaker(t, native.Options{More: quickRefusal})
 	checkSameRecord := watchRecord(t, c)
@@ -159,7 +159,7 @@ func playOldVote(t *testing.T, followsBeta bool) {
 	checkSameRecord()
 }
 
-// setLinks cuts or mends the links between a node and some others, in both directions.
+// setLinks cuts or restores the links between a node and some others, in both directions.
 func setLinks(t *testing.T, n *native.Node, change func(*netlink.Route) error, others ...*native.Node) {
 	t.Helper()
 	for _, other := range others {

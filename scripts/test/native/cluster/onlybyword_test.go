@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// In the tests of this file a record can never count again. It stays until an administrator types what the refusal names.
+// In these tests no record can be committed any more. The old record stays until an administrator runs the command that
+// the refusal names.
 
 // Beta misses a write. Its configuration then loses alpha and the tie-breaker, and gets a new disk that needs alpha's
 // bitmap slot. So adjust forgets alpha by itself.

@@ -45,8 +45,7 @@ func over(c *native.Cluster, end func(*native.Node) string) {
 	}
 }
 
-// block loses all that a pair sends to some addresses of each other, without a word, until
-// mend is called.
+// block silently drops all packets that the nodes of a pair send to some addresses of each other, until heal is called.
 func block(c *native.Cluster, addr func(*native.Node) string) (heal func()) {
 	neighbours := func(verb string, more ...string) {
 		for i, n := range c.Nodes {

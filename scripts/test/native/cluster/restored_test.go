@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// In the tests of this file one machine is restored from a snapshot, and every node that knew better has been restarted.
+// In these tests one machine is restored from a snapshot, after every node that has seen its newer state was restarted.
 
 const copyOfVotes = "/var/lib/urbd/snapshot"
 

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
-// The Primary leaves its disk behind before the drive reports the sector. The late error still leads to a mend.
+// The Primary leaves its disk behind before the drive reports the sector. The late error still leads to a repair.
 func TestBadSector_ThatIsSlowToFail(t *testing.T) {
 	const at = 8<<20 + 512 // Nothing has written there, so no resync of the activity log overwrites it.
 	c := layoutsOfTwo["tie-breaker"](t, native.Options{Faults: true})

@@ -105,7 +105,7 @@ func TestToolsInContainers(t *testing.T) {
 		if _, err := run("urbdsetup", "secondary", r0); (err == nil) != x.may {
 			t.Errorf("%s changes: %v", x.name, err)
 		}
-		// The daemon judges the sender first, and then finds that the program is not urbd.
+		// The daemon checks the sender first, and then finds that the program is not urbd.
 		if _, err := run("urbd", "upgrade", "/bin/false"); err == nil || strings.Contains(err.Error(), "not upgraded") != x.may {
 			t.Errorf("%s upgrades: %v", x.name, err)
 		}

@@ -1,3 +1,3 @@
-// Package container tests real daemons and tools that live in other namespaces than each other, as
-// they do in containers. What needs ublk or a container runtime is in the guests' group Container.
+// Package container tests real daemons and tools that run in different namespaces, as they do in containers. Tests that
+// need ublk or a container runtime are in the guests' group Container.
 package container

@@ -1,4 +1,4 @@
-// Package ecosystem tests programs that were written for DRBD on nodes with urbd in DRBD's
-// place. Those that Debian has run themselves, and have a build tag: make long JOB=ecosystem. Of
-// LINSTOR and drbd-reactor, which it has not, the commands are played.
+// Package ecosystem tests programs that were written for DRBD, on nodes where urbd replaces DRBD. The tests that run
+// the real programs have a build tag (make long JOB=ecosystem). Debian has neither LINSTOR nor drbd-reactor, so other
+// tests replay their commands.
 package ecosystem

@@ -43,7 +43,7 @@ type DiskFault struct {
 // cacheBlock is what is written as a whole, or not at all, when the power fails.
 const cacheBlock = 4096
 
-// set makes what hangs go on by the new fault.
+// set installs a new fault, which also applies to the requests that hang.
 func (d *disk) set(f DiskFault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -95,8 +95,7 @@ func (d *disk) remap(at, n int64) {
 	maps.DeleteFunc(d.bad, func(sector int64, _ bool) bool { return sector*sectorSize >= at && (sector+1)*sectorSize <= at+n })
 }
 
-// cutPower takes some of what was written since the last flush away again, and tells how
-// many blocks.
+// cutPower discards some of the writes since the last flush, and returns how many blocks were lost.
 func (d *disk) cutPower(r *rand.Rand) (lost int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package fault has a disk and a network that break or are slow when they are told to, on any kernel:
-// neither a device mapper nor netem has to be there.
+// Package fault has a disk and a network that fail or slow down on request. They work on any kernel, because they need
+// neither the device mapper nor netem.
 //
 //	loop device -> Disk: a FUSE file -> store file          node's eth0: a tap -> Wire -> the others' taps
 //	               errors, hangs, delays, lost power                   loss, delay, order, rate

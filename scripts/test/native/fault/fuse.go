@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A file system whose root is a file, so it needs no names: the part of FUSE that a loop
-// device uses. Layouts and numbers are those of include/uapi/linux/fuse.h, 7.31.
+// This file implements the part of FUSE that a loop device uses. The file system's root is a file, so it needs no
+// names. Layouts and numbers are those of include/uapi/linux/fuse.h, version 7.31.
 
 const (
 	fuseGetattr   = 3

@@ -11,8 +11,8 @@ type loss struct {
 	hit     func()
 }
 
-// Lose drops every packet from the node that has some bytes in it, until mend is called:
-// a TCP stream hangs at that point, and goes on then. hit is closed at the first.
+// Lose drops every packet from the node that contains the pattern, until heal is called. A TCP stream hangs at that
+// point, and then goes on. hit is closed when the first packet is dropped.
 func (p *Port) Lose(pattern []byte) (hit <-chan struct{}, heal func()) {
 	set := func(l *loss) {
 		p.mu.Lock()

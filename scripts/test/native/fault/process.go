@@ -15,8 +15,8 @@ import (
 	"github.com/urbd/urbd/internal/proc/stall"
 )
 
-// Disk is a disk that can fail: a file for a loop device. A process of its own answers for
-// it: one that waits for its own file system may never end.
+// Disk is a disk that can fail, as a file for a loop device. A separate process serves it, because a process that waits
+// for its own FUSE file system may never end.
 type Disk struct {
 	path   string
 	server *exec.Cmd
@@ -73,7 +73,7 @@ const store = ".store"
 // Store is the file that holds the disk's data.
 func (d *Disk) Store() string { return d.path + store }
 
-// Set makes the disk fail, or work again. What hangs goes on by the new fault.
+// Set makes the disk fail, or work again. The new fault also applies to the requests that hang.
 func (d *Disk) Set(f DiskFault) error { return d.calls.Call("Calls.Set", f, new(bool)) }
 
 // Play says how long the disk takes from now on. CutPower takes nothing away from a disk that has been given a speed.
@@ -94,8 +94,8 @@ func (d *Disk) BadSectors() (n int, err error) {
 	return n, err
 }
 
-// CutPower takes some of what was written since the last flush away again, by chances that
-// seed is for, and tells how many blocks. Nobody may use the disk meanwhile.
+// CutPower discards some of the writes since the last flush, chosen by seed, and returns how many blocks were lost. The
+// disk must not be in use meanwhile.
 func (d *Disk) CutPower(seed uint64) (lost int, err error) {
 	err = d.calls.Call("Calls.CutPower", seed, &lost)
 	return lost, err
@@ -112,7 +112,7 @@ type duplex struct {
 	io.WriteCloser
 }
 
-// answerFor is the process behind a disk. It ends when nobody calls any more.
+// answerFor is the main function of the process that serves a disk. It returns when the caller's connection ends.
 func answerFor(path string) error {
 	file, err := os.OpenFile(path+store, os.O_RDWR, 0)
 	if err != nil {

@@ -28,7 +28,7 @@ type Port struct {
 	from, to direction
 	lost     *loss                // nil: none
 	links    map[*Port]*direction // the ways to single other ports, see SetLink
-	inspect  func([]byte)         // nil: nobody looks
+	inspect  func([]byte)         // It is called with each packet, and may be nil.
 }
 
 // Line describes what happens to packets in one direction; the zero value is a good line.

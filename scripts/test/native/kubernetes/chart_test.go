@@ -53,7 +53,7 @@ func TestChart(t *testing.T) {
 	if labels := metrics("daemonset", ".spec.template.metadata.labels"); labels != metrics("service", ".spec.selector") || labels == get(".spec.selector.matchLabels") {
 		t.Errorf("the exporter's pods have the labels %s", labels)
 	}
-	// Admission judges pods, and not the templates that they are made from.
+	// Admission checks pods, and not the templates that they are made from.
 	pod := `{"apiVersion":"v1","kind":"Pod","metadata":{"name":"p"},"spec":` + get(".spec.template.spec") + "}"
 	if o, err := n.Exec(time.Minute, pod, "kubectl", "-n", "storage", "create", "--validate=strict", "-f", "-"); err != nil || o.Status != 0 {
 		t.Errorf("its pod is refused: %v %s", err, o.Stderr)

@@ -1,3 +1,3 @@
-// Package kubernetes has tests on a real kube-apiserver and etcd, in which no kubelet takes part. helm and the API server
-// judge the chart in scripts/dist/chart ("make long JOB=chart-test"). The tests have the build tag "ecosystem".
+// Package kubernetes has tests on a real kube-apiserver and etcd, without a kubelet. helm and the API server validate
+// the chart in scripts/dist/chart ("make long JOB=chart-test"). The tests have the build tag "ecosystem".
 package kubernetes

@@ -16,7 +16,7 @@ type checksumLoad struct {
 	args   []string
 }
 
-// onePerPage has each request hit a block that was written, and that has a page of sums to itself.
+// onePerPage has each request hit a block that was written, and that has a page of checksums to itself.
 const onePerPage = "--blockalign=4m"
 
 var (

@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file measures snapshots, rollbacks, and backups in restic. The volume is a hole, but for its data.
+// This file measures snapshots, rollbacks, and backups in restic, on a sparse volume.
 
 var (
 	undoGiB       = flag.Int64("undo-gib", 100, "the size of the volume for snapshots, rollbacks and the next backup to restic")
@@ -51,7 +51,7 @@ func newUndoCluster(b *testing.B, size int64) undoCluster {
 	return undoCluster{c, b}
 }
 
-// run gives a script the image, a path for the place, and the options that open a repository.
+// run gives a script the image, a path for the destination, and the options that open a repository.
 func (c undoCluster) run(script string) cost {
 	return c.costOf("sh", "-ec", script, "-", c.file(c.Nodes[1], 0), c.dir+"/copy", "--password-file "+c.dir+"/password --env-file "+c.dir+"/keys")
 }

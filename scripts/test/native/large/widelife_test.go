@@ -5,7 +5,8 @@ import (
 	"os/exec"
 )
 
-// These parts of BenchmarkWide have what happens now and then in the life of a volume.
+// These parts of BenchmarkWide time a volume's occasional operations, such as a snapshot, a growth and the resync after
+// a crash.
 
 // fill sets the resource up, and writes so many MiB that cannot be compressed. /srv/data keeps them.
 func (s *survey) fill(mibs int) {
@@ -19,7 +20,7 @@ func change(mibs, pattern int) string {
 	return fmt.Sprintf("qemu-img bench -w -f raw -d 8 -s 4k -S 400k --pattern %d -c %d %s", pattern, mibs*1024/400, socketURI)
 }
 
-// undo times a first snapshot in a place, the next one, and the way back to the first.
+// undo times a first snapshot in a destination, the next one, and the rollback to the first.
 func (s *survey) undo(mibs int, place string) {
 	s.time("snapshot, first", s.alpha, "urbdadm snapshot demo one --to "+place)
 	s.alpha.Sh(change(mibs, 7))
@@ -58,7 +59,7 @@ func (s *survey) growAndCrash(diskMB, mibs int) {
 	}
 	s.time("apply: 256 MiB more", s.alpha, "urbdadm apply demo "+onThree+" --yes; urbdadm wait-sync demo")
 
-	s.alpha.Sh("nbdcopy --flush /srv/data " + socketURI) // The checksums of what was written last are in doubt after a crash.
+	s.alpha.Sh("nbdcopy --flush /srv/data " + socketURI) // The blocks that were written last are unverified after a crash.
 	s.alpha.CutPower()
 	s.alpha.Boot()
 	s.time("after a crash of the Primary: resync", s.alpha, "until urbdadm wait-connect demo; do sleep 0.1; done; urbdadm wait-sync demo")

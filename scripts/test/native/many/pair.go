@@ -20,8 +20,7 @@ type pair struct {
 	nodes []*node
 }
 
-// node is one of them, with its daemon and somebody who hears of everything, as cluster
-// managers do.
+// node is one node of the pair, with its daemon and a listener for all events, as a cluster manager has one.
 type node struct {
 	*lab.Node
 	t      testing.TB
@@ -189,7 +188,7 @@ func (n *node) cpu() time.Duration {
 	return total
 }
 
-// memory is what the daemon has of the machine's, in MiB.
+// memory returns the daemon's memory in MiB.
 func (n *node) memory() int {
 	n.t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", n.daemon.Pid()))

@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// In the rounds of this file the storm mends only hardware. All else is left to an operator who knows nothing but
-// "urbdadm health". The ledger shows whether the advice has cost an answered write.
+// In the rounds of this file the storm repairs only hardware. Everything else is left to a simulated operator who reads
+// only "urbdadm health". The ledger shows whether the advice has cost an answered write.
 
 const (
 	adviceFollowed = "commands that health has advised"

@@ -234,7 +234,7 @@ func (s *storm) reconnect() {
 	s.try(i, "connect", native.Resource)
 }
 
-// invalidate is left out beside rot, where it would be an order to destroy the only good copy.
+// invalidate is left out in rounds with corruption, where it could destroy the only good copy.
 func (s *storm) invalidate() {
 	if !s.isCorrupting {
 		s.try(s.secondary(), "invalidate", native.Resource)

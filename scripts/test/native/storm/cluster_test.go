@@ -24,7 +24,7 @@ const perCluster = 45 * time.Second
 // eventLag is how much later than a change its event may arrive.
 const eventLag = time.Second
 
-// These are the things that a tally counts.
+// These are the keys of counters.
 const (
 	clustersLived  = "clusters"
 	roundsPlayed   = "rounds"
@@ -160,8 +160,8 @@ func (c *cluster) startPromoters() {
 	})
 }
 
-// play is one round: things break, the cluster heals, and the data are judged. It tells whether
-// the cluster is fit for another round.
+// play is one round: things break, the cluster heals, and the data are checked. It reports whether the cluster is fit
+// for another round.
 func (c *cluster) play(breakThings func()) bool {
 	c.round++
 	for _, m := range c.machines {
@@ -188,7 +188,7 @@ func (c *cluster) play(breakThings func()) bool {
 	return !c.t.Failed()
 }
 
-// strikeOrWork gives one round in five each to planned work, to a mistake, and to rot.
+// strikeOrWork gives one round in five each to planned work, to a mistake, and to corruption.
 func (c *cluster) strikeOrWork() {
 	switch rand.New(rand.NewPCG(uint64(c.round), c.seed)).IntN(5) {
 	case 0:
@@ -262,8 +262,8 @@ func (c *cluster) strikeTogether(r *rand.Rand, kinds []func(*strike)) {
 	all.Wait()
 }
 
-// compare has the ledger judge every disk of a cluster that is whole, and returns the blocks in
-// which the disks differ.
+// compare checks every disk of a recovered cluster against the ledger, and returns the blocks in which the disks
+// differ.
 func (c *cluster) compare() (differing []int) {
 	c.quiet.Store(true)
 	defer c.quiet.Store(false)

@@ -18,35 +18,36 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file lets blocks rot at any moment of a round, and watches where the rot goes. Those blocks are the plot. They lie in
-// extents of the load, which leaves them alone. They are written only between rounds, so their right data are always known.
+// This file corrupts blocks at any moment of a round, and watches where the corruption spreads. The blocks that it may
+// corrupt are called the plot. They lie in extents that the load writes, but the load leaves them alone. They are
+// written only between rounds, so their right data are always known.
 
 const (
 	plotExtents = 3
 	plotStart   = 769 // In each of those extents. No disk is sampled there for a file system's superblock.
 	plotWidth   = 24
-	probeBlock  = plotStart + plotWidth // It never rots. A write to it shows which disks are in reach.
+	probeBlock  = plotStart + plotWidth // It is never corrupted. A write to it shows which disks are in reach.
 
-	corruptionEvery = 100 * time.Millisecond // So often the disks are watched, a block is read, and one may rot.
+	corruptionEvery = 100 * time.Millisecond // At this interval the disks are checked, a block is read, and one may be corrupted.
 	// questionTimeout is how long a daemon waits for another copy. After that the other disk counts as silent.
 	questionTimeout = 2 * time.Second
 )
 
-// plot is the blocks that may rot in a pair or a cluster.
+// plot has the blocks that may be corrupted in a pair or a cluster.
 type plot struct {
 	t             lab.TB
 	isSynchronous bool // The protocol is C.
 	blocks        []*plotBlock
-	stop          func() // It ends the rot of a round.
+	stop          func() // It ends the corrupting of blocks in this round.
 
 	reading  sync.Mutex // One application at a time reads the plot.
 	lastRead time.Time
 
 	mu           sync.Mutex
 	r            *rand.Rand
-	disks        []*native.Node // It is nil unless blocks are rotting.
+	disks        []*native.Node // It is nil unless blocks are being corrupted.
 	begun        time.Time
-	hasCrashed   map[*native.Node]bool // In this round its disk has lost its sure checksums.
+	hasCrashed   map[*native.Node]bool // In this round the node's disk has lost its trusted checksums.
 	crashedApart map[*native.Node]bool // It did so while the disks were not in sync.
 	hasLostCache bool                  // A disk has lost its cache while a Primary lived on.
 }
@@ -56,7 +57,7 @@ type plotBlock struct {
 	want       []byte
 	isStored   bool        // When the round began, one of any two disks had stored the checksum of want. A third may be out of reach.
 	isPartial  bool        // Its last write was of one sector.
-	corruption *corruption // It rots at most once in a round.
+	corruption *corruption // A block is corrupted at most once in a round.
 }
 
 func newPlot(t lab.TB, seed uint64, isSynchronous bool) *plot {
@@ -127,7 +128,8 @@ func (b *plotBlock) wrongOn(disks []*native.Node) []*native.Node {
 	return slices.DeleteFunc(slices.Clone(disks), func(n *native.Node) bool { return bytes.Equal(n.BlockOnDisk(0, b.at), b.want) })
 }
 
-// begin lets blocks rot until the round is judged. The disks are in sync. It first writes every fourth block, whole or in part.
+// begin corrupts blocks until the round is checked. The disks must be in sync. It first writes every fourth block,
+// whole or in part.
 func (p *plot) begin(disks []*native.Node, write writer) error {
 	if p.blocks[0].want == nil {
 		if err := p.fill(disks, write); err != nil {
@@ -202,7 +204,7 @@ func (p *plot) decay(stop, ended chan struct{}) {
 	}
 }
 
-// plant may let a block of a disk rot. It writes past the disk's cache, so it flushes nothing, and no fault delays it.
+// plant may corrupt a block of a disk. It bypasses the disk's cache, so it flushes nothing, and no fault delays it.
 func (p *plot) plant(n *native.Node) {
 	b := oneOf(p.r, p.blocks...)
 	if b.corruption != nil {
@@ -229,7 +231,7 @@ func (p *plot) plant(n *native.Node) {
 	}
 }
 
-// watch notes the rot that has reached another disk.
+// watch notes corruption that has spread to another disk.
 func (p *plot) watch() {
 	for _, b := range p.blocks {
 		for _, n := range p.disks {
@@ -251,7 +253,7 @@ type trouble struct {
 	losesCache bool // Their disks lose their caches, and a Primary lives on.
 }
 
-// meet lets some more blocks rot just before a trouble, and notes it for all that are rotten.
+// meet corrupts some more blocks just before a fault, and notes that fault for all corrupt blocks.
 func (p *plot) meet(t trouble) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -280,7 +282,7 @@ func (p *plot) meet(t trouble) {
 	}
 }
 
-// Visit implements native.Guest. Now and then it reads a block that has rotted. Half of them are left to the resyncs.
+// Visit implements native.Guest. Now and then it reads a corrupt block. Half of those blocks are left to the resyncs.
 func (p *plot) Visit(volume *native.Client) {
 	if !p.reading.TryLock() {
 		return
@@ -301,12 +303,12 @@ func (p *plot) Visit(volume *native.Client) {
 	p.read(volume, b)
 }
 
-// read judges what an application gets for a block that has rotted. The caller holds p.reading.
+// read checks what an application gets for a corrupt block. The caller holds p.reading.
 func (p *plot) read(volume *native.Client, b *plotBlock) {
 	wasInReach := p.reachesGoodCopy(volume, b)
 	got, asked := make([]byte, blockSize), time.Now()
 	if err := volume.Do(native.Read, 0, b.at, got); err != nil || bytes.Equal(got, b.want) {
-		return // The load judges errors.
+		return // The load checks errors.
 	}
 	isInReach := wasInReach && time.Since(asked) < questionTimeout && p.reachesGoodCopy(volume, b)
 	p.mu.Lock()

@@ -17,21 +17,21 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file judges and counts what has become of each block that has rotted in a round.
+// This file checks and counts what has become of each block that was corrupted in a round.
 //
-// Blocks rot in three of four rounds of a pair, and in one of five of a cluster: on one disk each, by a bit or to zeroes.
-// No disk is invalidated or replaced meanwhile. Rot that is served or copied, or that a scrub leaves, fails the round,
-// except in the cases below. It then has to end as a finding, or as a block that a resync has saved and health names,
-// unless it is mended after all.
+// Blocks are corrupted in three of four rounds of a pair, and in one of five of a cluster: on one disk each, by one bit
+// or to zeroes. No disk is invalidated or replaced meanwhile. Corruption that is served or copied, or that a scrub
+// leaves, fails the round, except in the cases below. Unless it is repaired after all, it then has to end as a finding,
+// or as a block that a resync has saved and health names.
 //
 //   - The block was written since its checksum was last stored on any disk. The storm reads the stored pages when the round
-//     begins. The rotten disk has crashed since, or the write was of one sector.
-//   - The other copy may lack an answered write (docs/internals/checksums.md). The rotten disk has crashed: under protocol
+//     begins. The corrupt disk has crashed since, or the write was of one sector.
+//   - The other copy may lack an answered write (docs/internals/checksums.md). The corrupt disk has crashed: under protocol
 //     A or B, while the disks were not in sync, or in a round in which a disk has lost its cache beside a living Primary.
-//   - No other copy was in reach of a read. The rotten disk has crashed. A write before or after the read has reached no
+//   - No other copy was in reach of a read. The corrupt disk has crashed. A write before or after the read has reached no
 //     good disk, or the read has taken two seconds.
 
-// These are the ways in which rot gets out, and the ends that it may have.
+// These are the ways in which corruption can escape, and its possible outcomes.
 const (
 	served = "served"
 	copied = "copied"
@@ -41,8 +41,8 @@ const (
 	asSaved   = "a saved block"
 )
 
-// An excuse is why a daemon could not tell rot from a write. Rot that has one still has to end as a finding, or as a block
-// that the resync has saved.
+// An excuse is a reason why a daemon could not tell corruption from a write. Such corruption still has to end as a
+// finding, or as a block that the resync has saved.
 type excuse string
 
 const (
@@ -57,7 +57,7 @@ const (
 	servedAlone     excuse = "no good copy in reach of a read"
 )
 
-// corruption is what has happened to a block since it has rotted.
+// corruption is what has happened to a block since it was corrupted.
 type corruption struct {
 	on       *native.Node
 	data     []byte
@@ -72,7 +72,7 @@ func (x *corruption) note(format string, args ...any) {
 	x.story = append(x.story, clock(time.Now())+" "+fmt.Sprintf(format, args...))
 }
 
-// escape keeps the first excuse for each way. Once rot has been copied, it is served from any disk.
+// escape keeps the first excuse for each way. Once corruption has been copied, any disk may serve it.
 func (x *corruption) escape(way string, why excuse, how string) {
 	if x.escapes == nil {
 		x.escapes = map[string]excuse{}
@@ -83,7 +83,7 @@ func (x *corruption) escape(way string, why excuse, how string) {
 	}
 }
 
-// excuseFor returns the excuse that a rotten block has at present.
+// excuseFor returns the excuse that applies to a corrupt block now.
 func (p *plot) excuseFor(b *plotBlock) excuse {
 	x := b.corruption
 	switch why, wasCopied := x.escapes[copied]; {
@@ -104,7 +104,7 @@ func (p *plot) excuseFor(b *plotBlock) excuse {
 	return noExcuse
 }
 
-// verdict returns an error if the rot may not have had this end.
+// verdict returns an error if this outcome of the corruption is not allowed.
 func (x *corruption) verdict(end string, present excuse) error {
 	for way, why := range x.escapes {
 		if why == noExcuse {
@@ -117,7 +117,8 @@ func (x *corruption) verdict(end string, present excuse) error {
 	return nil
 }
 
-// judge ends the rot of a round in which the disks are in sync again, and no load runs. It leaves the plot whole.
+// judge checks the corrupted blocks at the end of a round, when the disks are in sync again and no load runs. Afterwards
+// all blocks of the plot have their right data.
 func (p *plot) judge(primary *native.Node, minor int, write writer, counts counters) error {
 	p.stop()
 	p.reading.Lock()
@@ -201,7 +202,7 @@ func (p *plot) judgeBlock(b *plotBlock, wrong []*native.Node, disks int, counts 
 		if !until(lab.Scale(healthWithin), func() bool { return warnsOfDifference(wrong[0]) }) {
 			err = fmt.Errorf("its copies differ, and health on %s does not warn", wrong[0].Name)
 		}
-	case x.escapes[served] == writtenSince && disks == 2: // Two other disks would learn the checksum from each other, and mend it.
+	case x.escapes[served] == writtenSince && disks == 2: // Two other disks would backfill the checksum from each other, and repair the block.
 		end = asSaved
 		if !p.hasSaved(x.on, x.data) {
 			err = errors.New("it was served and then overwritten, and health names no saved copy")
@@ -276,7 +277,8 @@ func scrubbed(n *native.Node) error {
 	return err
 }
 
-// falseAlarms returns an error if a node has logged a mismatch of a block that has not rotted there since the last call.
+// falseAlarms returns an error if, since the last call, a node has logged a mismatch of a block that was not corrupted
+// there.
 func falseAlarms(nodes []*native.Node, counts counters) (all error) {
 	for _, n := range nodes {
 		count, err := n.TakeMismatches()

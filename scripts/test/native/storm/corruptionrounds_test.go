@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file brings the plot into the rounds of pairs and clusters, and tells it of their troubles.
+// This file adds corruption to the rounds of pairs and clusters, and tells the plot of their faults.
 
 // hasChecksums reports whether the disks store checksums. Those of the short storm in make test are as DRBD makes them.
 func hasChecksums() bool { return os.Getenv("URBD_STORM") != "" }
@@ -46,7 +46,7 @@ func (s *storm) writePlot(at int64, data []byte) error {
 	return writeDurably(s.node(s.primary), native.Minor(s.primary, 0), at, data)
 }
 
-// beginCorruption lets blocks rot in three of four rounds of a pair.
+// beginCorruption corrupts blocks in three of four rounds of a pair.
 func (s *storm) beginCorruption() {
 	s.t.Helper()
 	s.isCorrupting = hasChecksums() && s.r.IntN(4) > 0
@@ -132,10 +132,11 @@ func (c *cluster) writePlot(at int64, data []byte) (err error) {
 	return err
 }
 
-// crashes are the strikes that rot meets most.
+// crashes are the strikes that are most often combined with corruption.
 var crashes = []func(*strike){(*strike).crash, (*strike).crashAll, (*strike).powerOne, (*strike).powerAll}
 
-// strikeBesideCorruption is a round in which blocks rot. Half of these have a single crash, and the others strikes of all kinds.
+// strikeBesideCorruption is a round with corruption. Half of these rounds have a single crash, and the others strikes
+// of all kinds.
 func (c *cluster) strikeBesideCorruption() {
 	r := rand.New(rand.NewPCG(c.seed, uint64(c.round)))
 	c.note("blocks are corrupted from now on")

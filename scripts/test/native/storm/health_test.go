@@ -61,8 +61,8 @@ func (s *storm) checkHealth(repaired bool) {
 	}
 }
 
-// checkHealthBesideHangingDisk has health judge a node whose disk hangs, for as long as the daemon
-// has I/O on that disk. No event tells of such I/O.
+// checkHealthBesideHangingDisk checks what health says of a node whose disk hangs, for as long as the daemon has I/O on
+// that disk. No event reports such I/O.
 func (s *storm) checkHealthBesideHangingDisk(n *native.Node) {
 	s.t.Helper()
 	if err := healthSays(n, false, func(*native.Status) bool {

@@ -85,8 +85,8 @@ func (m miss) String() string {
 	return fmt.Sprintf("%s, read at %s, has %v in block %d, and lacks %v", who, clock(m.asked), m.got, m.block, m.want)
 }
 
-// ledger knows every write of every service, and judges what is read. Unlike native.Load it
-// allows for services that overlap, since no promoter knows of the others.
+// ledger knows every write of every service, and checks what is read. Unlike native.Load it allows for services that
+// overlap, since no promoter knows of the others.
 type ledger struct {
 	mu         sync.Mutex
 	services   []*service

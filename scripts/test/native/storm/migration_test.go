@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// This file plays the live migration of a virtual machine. Two nodes are Primary, and the service moves back and forth
-// between them while things break. It runs on one node at a time, so the ledger judges it like any other service.
+// This file simulates the live migration of a virtual machine. Two nodes are Primary, and the service moves back and
+// forth between them while things break. It runs on one node at a time, so the ledger checks it like any other service.
 
 // migrationStrikes are the strikes that leave the promotions and the choice of the host to the migration.
 var migrationStrikes = []func(*strike){

@@ -215,7 +215,7 @@ func (s *strike) readWhileCutOff() bool {
 }
 
 // startReader reads the block that was written last, again and again, without promoting the node. A read may fail or
-// wait. The ledger judges all others.
+// wait. The ledger checks those that succeed.
 func (m *member) startReader() (stop func()) {
 	c, reader := m.cluster, &service{node: m}
 	var stopping atomic.Bool

@@ -225,7 +225,7 @@ func (a *application) do(command, flags uint16, block int, data []byte) bool {
 	return false
 }
 
-// copiesOf looks which lower disks hold a write. It does not ask the daemons.
+// copiesOf finds the lower disks that hold a write. It does not ask the daemons.
 func (c *cluster) copiesOf(w *write) (copies []*member) {
 	var id [8]byte
 	for _, m := range c.machines {

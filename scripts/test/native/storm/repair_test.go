@@ -19,7 +19,7 @@ func (s *storm) boot(i int) {
 	s.step("%s: start", n.Name)
 	n.Boot()
 	if s.failing[i] {
-		s.try(i, "adjust", native.Resource) // it may not get the disk; mend demands that
+		s.try(i, "adjust", native.Resource) // The node may not get its disk yet. The repair at the end of the round demands that.
 		return
 	}
 	n.Run("urbdadm", "adjust", native.Resource)

@@ -16,15 +16,15 @@ import (
 
 func TestMain(m *testing.M) { native.Main(m) }
 
-// perPair is how long a pair lives: the next one has other options.
+// perPair is how long one pair is used. The next one has other options.
 const perPair = time.Minute
 
-// TestStorm is a short storm of pairs that is always the same, or what make long JOB=storm asks for: then
-// pairs and clusters get two fifths of the time each, and advice gets the rest, unless URBD_STORM_ONLY names one part.
-// With "planned" the clusters see only planned work, with "migrations" only live migrations, and with "mistakes" only
-// the mistakes of an administrator. With "advice" an operator mends them who knows only "urbdadm health".
-// With "sick" each round has one fault that stays, and with "corruption" blocks rot in each round.
-// With "known" it plays the steps that are known to lose data where the nodes keep no record.
+// TestStorm runs a short, fixed storm of pairs, or what make long JOB=storm asks for. In that job, pairs and clusters
+// get two fifths of the time each, and advice gets the rest, unless URBD_STORM_ONLY names one part. With "planned" the
+// clusters see only planned work, with "migrations" only live migrations, and with "mistakes" only the mistakes of an
+// administrator. With "advice" they are repaired by an operator who reads only "urbdadm health". With "sick" each round
+// has one lasting fault, and with "corruption" each round corrupts blocks. With "known" it runs the steps that are
+// known to lose data where the nodes keep no record.
 func TestStorm(t *testing.T) {
 	text := os.Getenv("URBD_STORM")
 	if text == "" {
@@ -121,7 +121,7 @@ type storm struct {
 	requests     int64
 	errors       int64
 	plot         *plot
-	isCorrupting bool     // Blocks rot in this round.
+	isCorrupting bool     // Blocks are corrupted in this round.
 	counters     counters // of all pairs
 	steps        []string
 	protocol     string
@@ -167,7 +167,7 @@ func (s *storm) generations() {
 
 func (s *storm) node(i int) *native.Node { return s.c.Nodes[i] }
 
-// round breaks things under load, mends them, and compares.
+// round breaks things under load, repairs them, and compares the disks.
 func (s *storm) round() {
 	s.rounds++
 	s.bad = false

@@ -137,8 +137,8 @@ func (s *strike) upgrade() {
 
 var dead = fault.Line{Loss: 100}
 
-// spoil makes the ways from some nodes to others bad, and returns what mends them. Mending a way
-// also ends what another strike did to it.
+// spoil degrades the links from some nodes to others, and returns a function that repairs them. That also ends what
+// another strike has done to those links.
 func (c *cluster) spoil(from, to []*member, line fault.Line, bothWays bool) (heal func()) {
 	set := func(line fault.Line) {
 		c.note("from %v to %v (and back: %v): loss %v%%, delay %v", from, to, bothWays, line.Loss, line.Delay)

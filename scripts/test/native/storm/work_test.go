@@ -11,8 +11,8 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file plays the rounds of planned work, and judges what they cost the application.
-// jobs_test.go has the kinds of work.
+// This file has the rounds of planned work, and checks what they cost the application. jobs_test.go has the kinds of
+// work.
 
 // longestStall is how long planned work may keep one request waiting.
 const longestStall = 4 * time.Second
@@ -214,7 +214,7 @@ func (w *work) awaitWhole() (ok bool) {
 	return !w.t.Failed() && w.heal()
 }
 
-// finish waits for the end of the job, and judges it.
+// finish waits for the end of the job, and checks the result.
 func (w *work) finish() {
 	w.awaitWhole()
 	a := w.service

@@ -88,7 +88,7 @@ func (s *strike) swapDisks() bool {
 	return true
 }
 
-// doJob does planned work that a mistake needs, and does not judge what it costs the service.
+// doJob does planned work that a mistake needs, and does not check what it costs the service.
 func (s *strike) doJob(job func(*work) bool) (healed bool) {
 	s.serviceOn(oneOf(s.r, s.members...))
 	w := &work{cluster: s.cluster, r: rand.New(rand.NewPCG(s.r.Uint64(), 0)), service: s.runningService(), prepare: map[*member]func(){}}
@@ -143,7 +143,7 @@ const damagedAt = (stripes + 1) * blocksPerStripe * blockSize
 // has to keep its version. A write to the block ends the difference.
 func (s *strike) rebootAfterVerify() bool {
 	m, damage := s.diskVictim(), filledWith(0xda)
-	at := damagedAt + int64(s.round)*blockSize // It was never written, so no checksum decides, and nothing mends it.
+	at := damagedAt + int64(s.round)*blockSize // It was never written, so it has no checksum and is not repaired.
 	s.note("%s: a block of the lower disk is damaged", m.name)
 	m.writeBehindDaemon(damage, at)
 	for _, peer := range s.disks {

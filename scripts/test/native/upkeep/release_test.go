@@ -37,7 +37,7 @@ func TestStoredBy04(t *testing.T) {
 	c.Each(func(n *native.Node) { adm(n, "adjust r0") })
 	servesMark(t, c, 1)
 
-	// 0.5 and 0.6 go by the notes of this tree too, and what they write in their place is no damage.
+	// 0.5 and 0.6 can use this tree's notes too, and the notes that they write instead do not count as damaged.
 	for _, program := range []string{filepath.Join(native.Release(t, gotool.Release05), "urbd"), filepath.Join(native.Release(t, gotool.Release06), "urbd"), ""} {
 		adm(b, "down r0")
 		b.Program = program
