@@ -59,7 +59,11 @@ func (a *app) showOutput(name string) (text []byte, answered bool, err error) {
 	var out bytes.Buffer
 	c := setup(name, "show", name)
 	c.orElse = []*call{{}} // A failure prints no message.
-	if code := a.child(c, &out); code != 0 {
+	code := a.child(c, &out)
+	if c.hasTimedOut { // A slow daemon may well have the resource.
+		return nil, false, refusal.Because("the daemon has not said what it runs for %s", name).Then("See what it waits for with 'urbdadm health', and repeat the command.")
+	}
+	if code != 0 {
 		return nil, false, nil
 	}
 	return out.Bytes(), true, nil

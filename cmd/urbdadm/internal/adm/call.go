@@ -37,8 +37,9 @@ type call struct {
 	env          []string          // in addition to our own
 	path         [2]config.Address // The local and the remote end, in a call about a path.
 
-	said  *bytes.Buffer // What a call with orElse has printed as errors.
-	begun bool          // runStages has come to it.
+	said        *bytes.Buffer // What a call with orElse has printed as errors.
+	begun       bool          // runStages has come to it.
+	hasTimedOut bool          // Its child was ended at the timeout.
 
 	ignore   bool    // go on whatever the exit code
 	orElse   []*call // run these if the call fails

@@ -226,6 +226,22 @@ resource r0 { device minor 5; disk none; on alpha { node-id 0; address 10.0.0.1:
 	}
 }
 
+// A daemon that is slow to answer is not a daemon without the resource.
+func TestAdjustChangesNothingAfterATimeout(t *testing.T) {
+	t.Setenv("__DRBD_NODE__", "alpha")
+	argv0, log := fakeTools(t, `"urbdsetup show"*) exec sleep 100;;`)
+	conf := filepath.Join(t.TempDir(), "conf")
+	text := `global { disable-ip-verification; cmd-timeout-short 1; }
+resource r0 { device minor 5; disk none; on alpha { node-id 0; address 10.0.0.1:1; } on beta { node-id 1; address 10.0.0.2:1; } }`
+	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	_, stderr, code := run(argv0, "-c", conf, "adjust", "r0")
+	if calls := logged(t, log); code == 0 || strings.Contains(calls, "new-") || !strings.Contains(stderr, "has not said what it runs") {
+		t.Errorf("exit code %d after the calls\n%s\n%s", code, calls, stderr)
+	}
+}
+
 // TestNoTLS: nothing is begun that would send in clear what is to be encrypted.
 func TestNoTLS(t *testing.T) {
 	defer func(was func() error) { kernelTLS = was }(kernelTLS)

@@ -166,13 +166,15 @@ func (a *app) child(c *call, out io.Writer) int {
 		if err == nil {
 			return code
 		}
-		return a.exitCode(err, ctx.Err() != nil, masked(argv), limit)
+		c.hasTimedOut = ctx.Err() != nil
+		return a.exitCode(err, c.hasTimedOut, masked(argv), limit)
 	}
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, out, errs
 	cmd.Env = slices.Concat(os.Environ(), c.env, env)
 	err := cmd.Run()
-	return a.exitCode(err, ctx.Err() != nil, masked(argv), limit)
+	c.hasTimedOut = err != nil && ctx.Err() != nil
+	return a.exitCode(err, c.hasTimedOut, masked(argv), limit)
 }
 
 // exitCode returns the exit code of a child, and prints a message if the child could not do that itself.
