@@ -3,6 +3,8 @@
 //	each node --ssh.go--> health.NodeReport --+-- table.go:    a row for each resource and node
 //	                                          +-- findings.go: each cause once
 //	                                          +-- settings.go: what must be equal and is not
+//
+// Gather, in allnodes.go, asks the nodes and builds the overview.
 package allnodes
 
 import (

@@ -10,8 +10,10 @@
 //	                     addresses.go         follows nodes whose addresses have changed
 //	                     shutdown.go          releases the volumes when the node goes down
 //
-// pool.go has the files, and poolmark.go notices a pool that is not mounted. logical.go has the logical volumes, and
-// lvm.go runs LVM. The record of a volume is the first thing that a node gets and the last that it loses. So a disk
+// agent.go has the type Agent and its options. pool.go has the files, and poolmark.go notices a pool that is not mounted.
+// logical.go has the logical volumes, and lvm.go runs LVM.
+//
+// The record of a volume is the first thing that a node gets and the last that it loses. So a disk
 // without a record holds data whose record is lost, and is never formatted.
 package agent
 

@@ -14,6 +14,8 @@
 //	                  rescue.go               goes on from the last disk, and removes what is left over
 //	                  recover.go              lists the backup location, and restores claims from it
 //
+// controller.go has the options, and the interface to Kubernetes.
+//
 // Nothing here remembers how far an operation has come. Each operation begins with the Secret and the nodes' reports,
 // and may be ended at any point.
 package controller

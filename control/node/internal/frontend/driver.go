@@ -37,7 +37,7 @@ type Driver interface {
 	// Claim writes out the page cache of a device, and holds the device exclusively until release is
 	// called. It returns a ublk.BusyError if the device is in use, and a ublk.UnwrittenError if data could
 	// not be written. It gives up when ctx ends, or with ErrStalled if nothing was written for as long as
-	// patience. After an error the device is as it was.
+	// timeout. After an error the device is as it was.
 	Claim(ctx context.Context, id int, timeout time.Duration) (release func() error, err error)
 	// WriteOut writes out the page cache as Claim does, but also while the device is in use.
 	WriteOut(ctx context.Context, id int, timeout time.Duration) error
