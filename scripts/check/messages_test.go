@@ -19,8 +19,9 @@ import (
 // notOurMessages lists the searches that look like that and are none, each by a part of its source, and says why.
 var notOurMessages = map[string][]string{
 	"the kernel writes the text":                          {`"write back"`, `"Block devices:"`},
+	"crypto/tls names an alert only by this text":         {`"remote error"`},
 	"the text is data, and is never reworded":             {"secret == ", "fileMagic", "lasthandlers.NotRun", "WrittenByInit", "RedundancyLine", "== ServiceName"},
-	"it is the name of a row in a table of the simulator": {`"uuid rule"`, `"disk set back"`, `"all mended"`},
+	"it is the name of a row in a table of the simulator": {`"uuid rule"`, `"disk set back"`, `"all repaired"`},
 }
 
 var (

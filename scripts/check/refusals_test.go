@@ -145,17 +145,17 @@ func TestRefusalsNameANextStep(t *testing.T) {
 
 func TestRefusalWithoutANextStepIsFound(t *testing.T) {
 	for body, want := range map[string]int{
-		`return errors.New("no such thing")`:                                    1,
-		`return fmt.Errorf("%s is bad", name)`:                                  1,
-		`return failure("%s is bad", name)`:                                     1,
-		`return refusal.Because("bad").Then("")`:                                1,
-		`return refusal.Because("").Then("Mend it.")`:                           1,
-		`fmt.Fprintln(t.err, "No such thing"); return nil, exitNotFound`:        1,
-		`switch { default: fmt.Fprintln(a.stderr, err); return 10 }`:            1,
-		`return refusal.Because("bad").Then("Mend it.")`:                        0,
-		`return fmt.Errorf("%s is taken: choose another name", name)`:           0,
-		`return fmt.Errorf("reading: %w", err)`:                                 0,
-		`fmt.Fprintln(a.stderr, "bad"); a.advise("Mend it."); return exitUsage`: 0,
+		`return errors.New("no such thing")`:                                      1,
+		`return fmt.Errorf("%s is bad", name)`:                                    1,
+		`return failure("%s is bad", name)`:                                       1,
+		`return refusal.Because("bad").Then("")`:                                  1,
+		`return refusal.Because("").Then("Repair it.")`:                           1,
+		`fmt.Fprintln(t.err, "No such thing"); return nil, exitNotFound`:          1,
+		`switch { default: fmt.Fprintln(a.stderr, err); return 10 }`:              1,
+		`return refusal.Because("bad").Then("Repair it.")`:                        0,
+		`return fmt.Errorf("%s is taken: choose another name", name)`:             0,
+		`return fmt.Errorf("reading: %w", err)`:                                   0,
+		`fmt.Fprintln(a.stderr, "bad"); a.advise("Repair it."); return exitUsage`: 0,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "f.go", "package p; func f() { "+body+" }", 0)
 		if err != nil {

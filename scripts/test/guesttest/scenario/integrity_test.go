@@ -34,7 +34,7 @@ func TestEcosystem_DMIntegrity(t *testing.T) {
 		_, err := h.Try("dd", "if="+h.Disk(0).Path, "of=/dev/null", "bs=4k", "count=1", fmt.Sprint("skip=", block), "iflag=direct")
 		return err
 	}
-	rot := func(h *host, block int) {
+	corrupt := func(h *host, block int) {
 		h.Shell(fmt.Sprintf(`at=$(dd if=%s bs=1M count=4 iflag=direct | grep -abo block%d | tail -n 1 | cut -d: -f1)
 			dd if=/dev/urandom of=%[1]s bs=512 seek=$((at / 512)) count=1 oflag=direct`, h.Disk(0).Raw, 100+block))
 		if readBlock(h, block) == nil {
@@ -43,11 +43,11 @@ func TestEcosystem_DMIntegrity(t *testing.T) {
 	}
 	readsRight := func() { c.a.Shell("dd if=" + c.a.dev(0) + " bs=64k count=65 iflag=direct | cmp - /run/data") }
 
-	rot(c.a, 3)
+	corrupt(c.a, 3)
 	readsRight()
 	lab.Eventually(t, time.Minute, "the repair after an application's read", func() error { return readBlock(c.a, 3) })
 
-	rot(c.b, 9)
+	corrupt(c.b, 9)
 	text := c.a.RunFor(3*time.Minute, program("urbdadm"), "scrub", "r0")
 	t.Log(text)
 	if err := readBlock(c.b, 9); err != nil {

@@ -4,7 +4,7 @@ import "bytes"
 
 // This file counts the entries of a page. Scattered requests pay that for each page that enters or leaves the cache.
 
-// A entryCounts has the number of each kind of entry in a page, other than Unknown.
+// entryCounts has the number of each kind of entry in a page, other than Unknown.
 type entryCounts struct{ ofData, ofZeroes, lacking, discarded uint16 }
 
 func entryCountsOf(page []byte) (t entryCounts) {
