@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine/enginetest"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
@@ -38,6 +39,11 @@ func TestHandOver(t *testing.T) {
 		if d := a.ublk.device(100); d.info.State != uapi.DevQuiesced || d.queue != nil {
 			t.Fatalf("state %d", d.info.State)
 		}
+		a.onMetaData(func(f *mdfile.File) {
+			if f.Super.Flags&(md.PrimaryInd|md.CrashedPrimary) != 0 {
+				t.Errorf("flags %#x: it looks like a crash", f.Super.Flags)
+			}
+		})
 		again := sync.OnceFunc(func() {
 			next := a.ublk.device(100).queue
 			for _, c := range q.Left() {
@@ -61,9 +67,6 @@ func TestHandOver(t *testing.T) {
 			t.Errorf("early %v: %d requests failed", early, n)
 		}
 		d := a.Snapshot()[0]
-		if flags := md.Flags(d.Devices[0].Stats.DiskFlags); flags&md.CrashedPrimary != 0 {
-			t.Errorf("flags %#x: it looks like a crash", flags)
-		}
 		if p := d.Connections[0].PeerDevices[0]; p.Info.ReplState != genl.Established || p.Stats.OutOfSync != 0 {
 			t.Errorf("something is synchronised: %+v", p)
 		}
