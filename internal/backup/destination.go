@@ -17,17 +17,20 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
+// This file parses a destination, and dispatches each operation to the code for its kind: package folder for a local
+// folder, package link for a folder on another machine, and package restic for a repository.
+
 // A Destination is where the backups of a resource are stored: a folder, or a restic repository.
 type Destination struct {
 	Host string // It is as ssh takes it, with or without a user. It is empty for this machine.
 	Path string
 
-	Restic string        // As restic's --repo takes it. If it is not empty, Host and Path are.
-	Keys   *farcopy.Keys // They open the repository. If this is nil, those that this node remembers are taken.
+	Restic string        // The location, as restic's --repo takes it. If it is set, Host and Path are empty.
+	Keys   *farcopy.Keys // The repository's credentials. If nil, those that this node has saved are used.
 
 	isHere bool // Host is this machine, which needs no ssh.
 
-	isUnattended bool // It is restic.Repository.IsUnattended.
+	isUnattended bool // Passed on as restic.Repository.IsUnattended.
 }
 
 // IsLocalFolder reports whether the destination is a folder without a host.
@@ -52,8 +55,8 @@ var (
 // maxHostName is not a part of the pattern hostName. A counted repetition of all letters takes 10 MB to compile.
 const maxHostName = 255
 
-// ParseDestination reads [HOST:]FOLDER or restic:REPOSITORY. As for scp, a colon behind a slash is a part of the path, and an IPv6
-// address has brackets. So has a host that is called restic.
+// ParseDestination parses [HOST:]FOLDER or restic:REPOSITORY. As for scp, a colon after a slash is a part of the path,
+// and an IPv6 address is written in brackets. A host that is called restic needs brackets too.
 func ParseDestination(text string) (Destination, error) {
 	if location, isRestic := strings.CutPrefix(text, farcopy.ResticPrefix); isRestic {
 		return parseRestic(location)

@@ -15,7 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file lets a node notice that backups have vanished from a repository, or that it is damaged.
+// This file lets a node notice that backups have vanished from a restic repository, or that the repository is damaged.
+// The inventory is the node's record of the last listing. A scheduled backup keeps it fresh, and the functions here do
+// that for repositories without a schedule.
 
 // memory returns where this node keeps its records of the repository. They belong to the resource that has it as its
 // saved destination, or else to a resource without one that this node has backed up there.

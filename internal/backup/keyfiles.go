@@ -13,7 +13,8 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// This file reads the files of --password-file and --env-file, in the forms in which users of restic have them.
+// This file reads the files of --password-file and --env-file, in the forms in which users of restic have them. The
+// result is a farcopy.Keys: the repository's password, and the environment variables that give access to its storage.
 
 // ownVariable matches the variables that name a repository or its password, also the second repository of "restic copy". They are
 // not passed on to restic as they stand.
@@ -28,8 +29,8 @@ func hasPassword(keys farcopy.Keys) bool {
 	return keys.Password != "" || slices.ContainsFunc(keys.Env, isCommandSetting)
 }
 
-// readKeys returns keys with what two files set, either of which may be "". As for restic, an option counts before a variable, so
-// the destination and passwordFile count before the repository and the password that envFile names.
+// readKeys returns keys, updated from passwordFile and envFile, either of which may be "". As in restic, an option
+// overrides a variable, so location and passwordFile override the repository and the password that envFile names.
 func readKeys(keys farcopy.Keys, location, passwordFile, envFile string) (_ farcopy.Keys, err error) {
 	password := farcopy.Keys{Password: keys.Password}
 	if i := slices.IndexFunc(keys.Env, isCommandSetting); i >= 0 {

@@ -16,7 +16,9 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
-// This file reads the name of a repository of restic, and what opens it. No error shows a secret.
+// This file parses the location of a restic repository, and finds its credentials. urbd calls those "keys"
+// (farcopy.Keys): the password and the storage's environment variables, not restic's own key files. They come from the
+// command line or from what this node has saved. No error shows a secret.
 
 var (
 	resticScheme = pattern.Lazy(`^[a-z][a-z0-9]*:`)
@@ -24,7 +26,8 @@ var (
 	resticPassword = pattern.Lazy(`://[^/]*:[^/]*@|://[^/:\[]*:[0-9]*[^0-9/].*@|^rclone:.*,[a-z0-9_]*(pass|password|password2|secret|key|token|sas_url)=`)
 )
 
-// parseRestic takes what restic's --repo does. A folder gets its whole path.
+// parseRestic parses a location in the syntax of restic's --repo. It makes a local path absolute, and refuses a
+// location that contains a password.
 func parseRestic(location string) (_ Destination, err error) {
 	location = strings.TrimPrefix(location, "local:")
 	switch {
@@ -63,7 +66,8 @@ func (p Destination) WithKeys(passwordFile, envFile string) (_ Destination, err 
 	return p, nil
 }
 
-// repository returns the restic engine for p, which must be a repository. alive may be nil.
+// repository returns the restic engine for p, which must be a repository. alive, which may be nil, is called while
+// restic makes progress.
 func (p Destination) repository(stderr io.Writer, alive func()) (*restic.Repository, error) {
 	p, err := p.WithKeys("", "")
 	if err != nil {
@@ -71,7 +75,8 @@ func (p Destination) repository(stderr io.Writer, alive func()) (*restic.Reposit
 	}
 	location := p.Restic
 	if host := p.Keys.Host; host != "" && !remote.IsThisMachine(host) {
-		if _, err := os.Stat(filepath.Join(location, "config")); err != nil { // It may be shared, or have been brought here.
+		// The repository is a path on another host. Use sftp unless the same path has a repository here too.
+		if _, err := os.Stat(filepath.Join(location, "config")); err != nil {
 			location = "sftp:" + host + ":" + location
 		}
 	}

@@ -12,12 +12,15 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
+// This file reads the volumes for a backup, from views. A frozen view is a temporary copy-on-write snapshot of the
+// resource. A thawed view shows the live data, and only tracks which blocks change.
+//
 // While a view is frozen, the first write to each block that is still to be read waits for a read of the disk. That
 // would halve the applications' write rate for as long as it takes to read a whole volume. A backup that reads
-// everything therefore makes two passes. The first reads from a thawed view, which only tracks changes. The second
-// reads those changes from a frozen view, and the backup is of that view's instant, because no other block has been
-// written since before the first pass. A snapshot always makes one frozen pass, because it must have the data from when
-// it was requested.
+// everything therefore makes two passes. The first reads from a thawed view. The second reads the changes from a frozen
+// view, and the backup is of that view's instant, because no other block has been written since before the first pass.
+//
+// A named snapshot always makes one frozen pass, because it must have the data from when it was requested.
 
 // send stores all blocks of a backup. It keeps each view open only while it reads from it.
 func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Result) error {
@@ -52,7 +55,7 @@ func (o *Options) send(ctx context.Context, w writer, status model.Status, r *Re
 }
 
 // mayBuildOn reports whether two views have the same volumes, and the second has no disputed block that the first pass
-// has stored as undisputed.
+// has stored as undisputed. See view.Info.Disputed.
 func mayBuildOn(first, second view.View) bool {
 	for number, disputed := range second.Info().Disputed {
 		for _, d := range disputed {

@@ -11,6 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
+// This file sends the changed blocks of a view, the temporary snapshot of the resource, to a backup folder. Blocks go
+// in batches: each batch is read and hashed, its hashes are compared with the folder's, and only the blocks that differ
+// are sent. A disputed block is one in which a scrub has found the nodes' disks to differ.
+
 // window is the number of batches that are read and compared at a time. It bounds the memory, and what one round trip to the
 // folder can compare.
 const window = 16
@@ -21,10 +25,10 @@ type sender struct {
 	w           blockWriter
 	from        view.Source
 	progress    model.Progress
-	done, total int64 // done has the bytes of the finished volumes.
+	done, total int64 // In bytes. done counts only the finished volumes.
 	read        int64 // These bytes have been read from the view.
 	spare       []*job
-	stored      int64 // The folder has only zeroes of the present volume from this block on.
+	stored      int64 // From this block on, the folder has only zeroes for the current volume.
 }
 
 // A job is one batch in flight.
@@ -89,6 +93,7 @@ func (s *sender) sendVolume(ctx context.Context, v view.Volume) (err error) {
 	return err
 }
 
+// put waits for a job, and stores its differing blocks.
 func (s *sender) put(v view.Volume, j *job) error {
 	if err := <-j.ended; err != nil {
 		return err
@@ -159,8 +164,8 @@ func batches(v view.Volume, changes iter.Seq[view.Range], disputed []view.Range)
 // extentAt returns the blocks from first on, and before end, that are all a hole or all to be read.
 func extentAt(v view.Volume, first, end int64) (block.Run, error) {
 	const (
-		worthAsking = 16      // Fewer blocks are read without a look for holes.
-		longest     = 1 << 30 // It is in bytes, and keeps a look short.
+		worthAsking = 16      // Shorter ranges are read without a search for holes.
+		longest     = 1 << 30 // The longest range, in bytes, that one search for holes covers.
 	)
 	if end-first < worthAsking {
 		return block.Run{First: first, Count: end - first}, nil
@@ -187,7 +192,7 @@ func splitAtDisputed(extent block.Run, disputed []view.Range) block.Run {
 	return extent
 }
 
-// prepare reads the wanted blocks, and makes a batch of those that differ. The folder has only zeroes from the block stored on.
+// prepare reads the wanted blocks, and makes a batch of those that differ. stored is as in sender.
 func (j *job) prepare(from view.Source, v view.Volume, w blockWriter, stored int64) error {
 	b := &j.batch
 	b.Runs, b.Data = j.wanted, j.buffer[:block.WithData(j.wanted)*block.Size]

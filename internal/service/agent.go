@@ -16,6 +16,10 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file is the node's side of "urbdadm service" and "urbdadm move". The command starts an agent, a short-lived
+// process, on each node, and sends it one step at a time. The agent writes files and talks to systemd. The node's
+// promoter, its failover manager, reads those files and starts or stops the service.
+
 // A step is an operation that a command asks a node's agent to perform. Each reply carries the node's state after the
 // step.
 type step string

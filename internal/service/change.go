@@ -14,6 +14,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file has the commands that set up, pause, stop, resume, remove and show a service. Each sends steps to the
+// agents on the nodes, and then polls until the promoters (the nodes' failover managers) report the result.
+
 // Set shows a plan, asks for confirmation, and then installs want as the resource's service on all nodes.
 func (j *Job) Set(want *servicefile.Service) error {
 	defer j.close()
@@ -44,6 +47,7 @@ func (j *Job) Set(want *servicefile.Service) error {
 	return j.start(want, order, restarts)
 }
 
+// incomplete adds advice to an error that has occurred after some nodes were changed.
 func (j *Job) incomplete(err error) error {
 	return fmt.Errorf("%w\nThe service of %s is not as you want it yet. Remove the cause and repeat the same command", err, j.Resource)
 }

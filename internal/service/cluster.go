@@ -12,6 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file has what all commands of the package share: the sessions with the agents on the nodes, and the polling of
+// their state. A promoter is the failover manager of the resource on one node.
+
 // A Job is one run of a command.
 type Job struct {
 	Resource string

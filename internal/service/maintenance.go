@@ -11,6 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file stops a service for the duration of another command, such as a rollback. The command bans the service from
+// each node, which means that it writes a short-lived move request that tells the node's promoter not to run the
+// service. The command renews the bans until its work is done.
+
 // WhileStopped stops the service, calls work, and starts the service again on the same node. why is recorded in the
 // service's history, and tells health not to raise an alarm meanwhile. A paused service stays paused, and only the
 // units that were active are started again.
@@ -113,6 +117,7 @@ func (j *Job) keepStopped(why string, work func() error) error {
 	}
 }
 
+// renewStop renews the ban on each node, unless some node has the service.
 func (j *Job) renewStop(why string) {
 	j.dropFailing(func(n *node) error {
 		if err := n.do(stepStatus); err != nil || j.find(func(n *node) bool { return n.IsHere }) != nil {

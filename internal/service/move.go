@@ -11,6 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file implements "urbdadm move". For a service, the command writes a short-lived move request on each node, and
+// the promoters (the nodes' failover managers) stop and start the service. Without a service, the command demotes one
+// node and promotes the other itself.
+
 // Move moves the service to the node to, or the Primary role if there is no service to move. If to is empty, Move
 // chooses a node. Hosts[0] is this node, and only the nodes that are connected to it take part.
 func (j *Job) Move(to string) error {

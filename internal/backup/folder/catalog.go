@@ -19,6 +19,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file has the catalog, catalog.json, which lists a folder's backups and layers. A layer is a qcow2 image with the
+// blocks that one backup has changed in one volume, and its parent is its backing file. The catalog is replaced
+// atomically. A reserve file keeps enough space free to do that in a full file system.
+
 const (
 	// A program refuses a folder whose format is later than it knows, and that is the only difference between these
 	// two. Every catalog is written as guardedFormat, so that a release which knows only plainFormat cannot remove
@@ -61,9 +65,9 @@ type catalog struct {
 	Retention model.Retention `json:"keep"`
 
 	Backups    []model.Backup `json:"states"` // The oldest is first.
-	Layers     []layer        `json:"layers"` // A layer stands behind its parent.
+	Layers     []layer        `json:"layers"` // Each layer comes after its parent.
 	Unfinished []unfinished   `json:"unfinished,omitempty"`
-	Merging    string         `json:"merging,omitempty"` // The layer that may have got a part of its child's blocks.
+	Merging    string         `json:"merging,omitempty"` // The layer into which its child is being merged, or "".
 	LastLayer  int64          `json:"lastLayer"`         // The highest number in the name of a layer so far.
 
 	IsTrusted bool     `json:"trusted,omitempty"` // The catalog has been checked against the files, and has had a checksum ever since.
@@ -76,7 +80,8 @@ type catalog struct {
 type layer struct {
 	Name   string `json:"name"`
 	Parent string `json:"parent,omitempty"`
-	Hashes string `json:"hashes"` // It is the name with which the layer began, because a merge renames only the image.
+	// The name of the hashes file. It is the layer's first name, because a merge renames only the image.
+	Hashes string `json:"hashes"`
 	Length int64  `json:"length"` // The length of the image file, in bytes.
 	Stamp  string `json:"stamp"`  // What stampOf returned when the files were last known to be intact.
 
@@ -88,7 +93,7 @@ type layer struct {
 type unfinished struct {
 	Volume   int        `json:"volume"`
 	Layer    string     `json:"layer"`
-	Blocks   int64      `json:"blocks"` // The layer has the blocks below this one, though not all of the same instant.
+	Blocks   int64      `json:"blocks"` // The layer has the blocks below this number, though not all from the same instant.
 	Checksum block.Hash `json:"sum"`
 }
 

@@ -11,6 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
+// This file reads a volume of a backup from its chain of layers. A layer is a qcow2 image with the blocks that differ
+// from its parent, and the highest layer that has a block wins. walk resolves the chain into pieces, each of which can
+// be read from one file in one call.
+
 // longestChain limits a chain, so that images whose backing files form a cycle cannot make a reader loop.
 const longestChain = 2 * model.MaxBackups
 
@@ -34,8 +38,8 @@ func openChain(dir *confined.Dir, top string) (c chain, _ error) {
 	return c, nil
 }
 
-// fits reports whether no layer is smaller than its parent. QEMU would not see the parent's blocks beyond the end of
-// such a layer.
+// fits reports whether no layer is smaller than its parent. QEMU would not see the parent's blocks beyond the end of a
+// smaller layer.
 func (c chain) fits() bool {
 	return slices.IsSortedFunc(c, func(a, b *layerFiles) int { return cmp.Compare(b.image.Size, a.image.Size) })
 }
@@ -61,6 +65,7 @@ type piece struct {
 	at    int64 // It is the offset in the file, unless the blocks are zeroes.
 }
 
+// goesOnWith reports whether next can be appended to p.
 func (p *piece) goesOnWith(next piece) bool {
 	return p.layer == next.layer && p.End() == next.First && p.IsZero == next.IsZero && p.Count+next.Count <= block.PerBatch &&
 		(p.IsZero || p.at+p.Count*block.Size == next.at)

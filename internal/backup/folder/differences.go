@@ -10,7 +10,9 @@ import (
 	"github.com/urbd/urbd/internal/backup/block"
 )
 
-// This file finds the blocks in which a backup differs from other data. It reads only hashes for that.
+// This file finds the blocks in which a backup differs from other data or from another backup, so that a restore can
+// skip the rest. It reads only the stored hashes, and no blocks. A volume's checksum is the XOR of all its block
+// hashes, and a chain is the list of qcow2 layers that make up the volume.
 
 // HashesOf returns the hashes that a volume has for the blocks of runs, or nil if digest is their block.Digest. It may be called
 // from several goroutines, and beside Extent.

@@ -11,9 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// headPath returns the path of a head, which is the image through which other programs open a volume of a backup. A
-// head has the volume's size and no blocks. So a layer can outlive its backup, and a program that writes to a head
-// corrupts no other backup.
+// This file has the folder of one backup: a head for each volume, and the record, state.json. A head is an empty qcow2
+// image of the volume's size, whose backing file is the volume's top layer, where the blocks are. Other programs open a
+// backup through its heads. So a layer can outlive its backup, and a program that writes to a head corrupts no other
+// backup.
 
 func headPath(dir string, v *model.Volume) string {
 	return fmt.Sprintf("%s/volume%d.qcow2", dir, v.Number)

@@ -11,6 +11,9 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
+// This file reads and writes one layer. A layer is a qcow2 image with the blocks in which a volume differs from the
+// parent layer, and a second file with the hash of each of those blocks.
+
 // writeBackEvery is the number of bytes after which writeback of a layer is started, so that it overlaps with the
 // backup.
 const writeBackEvery = 16 << 20
@@ -80,6 +83,7 @@ func readLayer(dir *confined.Dir, name string) (_ *layerFiles, err error) {
 	return l, nil
 }
 
+// editLayer opens an existing layer for writing.
 func editLayer(dir *confined.Dir, listed layer) (_ *layerFiles, err error) {
 	l := &layerFiles{layer: listed}
 	defer l.closeAfter(&err)
@@ -148,6 +152,7 @@ func (l *layerFiles) sync() error {
 	return errors.Join(l.data.Sync(), l.hashes.Sync())
 }
 
+// hashOffset returns the offset in the hashes file for the block at an offset in the image file.
 func hashOffset(at int64) int64 { return at / block.Size * block.HashSize }
 
 // readHashes reads the hashes of the blocks from an offset in the image's file on.
@@ -158,7 +163,8 @@ func (l *layerFiles) readHashes(hashes []block.Hash, at int64) error {
 	return asDamage(hashesPath(l.Hashes), err)
 }
 
-// inCluster returns the part of the blocks from first to end that lies in the cluster of first.
+// inCluster takes the blocks from first to end. It returns the cluster of first, the mask of those blocks in that
+// cluster, and the block after them.
 func inCluster(first, end int64) (cluster int64, mask uint32, next int64) {
 	cluster = first / qcow2.ClusterBlocks
 	next = min(end, (cluster+1)*qcow2.ClusterBlocks)

@@ -66,6 +66,7 @@ func takeLease(dir *confined.Dir) (*lease, error) {
 	}
 }
 
+// contend creates the lease file, and succeeds if no other Writer is at work.
 func (l *lease) contend(scope string) error {
 	err := withReserve(l.dir, func() (err error) {
 		l.file, err = l.dir.Create(l.name)
@@ -81,7 +82,7 @@ func (l *lease) contend(scope string) error {
 	if err != nil {
 		return err
 	}
-	rivals, err := findRivals(l.dir, scope, l.name, own.ModTime()) // So only the clock of the file system counts.
+	rivals, err := findRivals(l.dir, scope, l.name, own.ModTime()) // Only the file system's clock is used, never this machine's.
 	if err != nil {
 		return err
 	}
@@ -94,7 +95,8 @@ func (l *lease) contend(scope string) error {
 	return err
 }
 
-// evict removes the leases of others, unless one is at work.
+// evict removes the leases of other Writers, unless one of them is at work. If an evicted owner may still be alive,
+// evict waits until that owner's last renewal has run out.
 func (l *lease) evict(rivals []rival) error {
 	if slices.ContainsFunc(rivals, rival.isAtWork) {
 		return errTaken
@@ -114,7 +116,8 @@ func (l *lease) evict(rivals []rival) error {
 
 // A rival is the lease of another Writer.
 type rival struct {
-	name           string
+	name string
+	// isDead means that the owner's process has ended, and isIdle that it has not renewed for leaseTerm.
 	isDead, isIdle bool
 }
 

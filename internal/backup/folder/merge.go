@@ -11,9 +11,11 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// A layer that is no longer the top of any backup is merged with its child. That frees the blocks which the child
-// hides, and shortens the chain, but temporarily needs space for the child's other blocks. Without that space the
-// hidden blocks are punched out, and the layer stays for now. So pruning never fails for lack of space.
+// This file frees the space of removed backups. A layer is a qcow2 image with the blocks that one backup has changed,
+// and its child is the next backup's layer, which hides the blocks that it replaces. A layer that is no longer the top
+// of any backup is merged with its child. That frees the hidden blocks and shortens the chain, but temporarily needs
+// space for the child's other blocks. Without that space the hidden blocks are punched out, and the merge is postponed.
+// So pruning never fails for lack of space.
 
 // retryAfter is for how long a merge is put off.
 const retryAfter = time.Hour
@@ -41,7 +43,7 @@ func (w *Writer) merge(name string, progress model.Progress) error {
 	if err != nil && !isDamage(err) {
 		return err
 	}
-	// The layers below that have been put off hold blocks which the child hides, too.
+	// Lower layers whose merges were postponed also hold blocks that the child hides.
 	used := c.usedLayers()
 	for _, l := range c.chainOf(name) {
 		if used[l.Name] || err != nil {
@@ -63,7 +65,8 @@ func (w *Writer) merge(name string, progress model.Progress) error {
 	return w.finishMerge(true, progress)
 }
 
-// hasRoomToMerge also makes sure that the two layers are those of the catalog.
+// hasRoomToMerge reports whether the file system has the space for a merge. It also verifies the two layers against the
+// catalog.
 func (w *Writer) hasRoomToMerge(parent, child *layer) (bool, error) {
 	const spare = 64 << 10 // It is for tables, and for the catalog.
 	from, err := readListed(w.dir, child)
@@ -108,7 +111,7 @@ func (w *Writer) isUnmodified(layers ...*layer) bool {
 	})
 }
 
-// freeHidden punches the blocks that a layer above hides out of a layer. No backup may lie between the two.
+// freeHidden punches out of l the blocks that the layer above hides. No backup may lie between the two layers.
 func (w *Writer) freeHidden(l, above *layer) error {
 	if l.IsBroken {
 		return nil
@@ -143,8 +146,8 @@ func (w *Writer) freeHidden(l, above *layer) error {
 // cost is proportional to the child, however large the layer is. The child hides every block that is written, so all
 // backups stay intact, and an interrupted merge is simply repeated.
 //
-// isWatched is false for such a repetition, because the layer's stamp then cannot tell our writes from those of
-// somebody else.
+// isWatched is false for such a repetition. The layer's stamp, its files' sizes and times, then cannot tell our writes
+// from those of somebody else.
 func (w *Writer) finishMerge(isWatched bool, progress model.Progress) error {
 	c := w.catalog
 	parent, child := *c.layer(c.Merging), c.childOf(c.Merging)

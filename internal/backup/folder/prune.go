@@ -14,6 +14,10 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
+// This file removes things from a folder: what an interrupted Writer has left, and the backups that the retention
+// policy no longer needs. The catalog, the folder's table of contents, decides what stays, so it is checked against the
+// files before anything is removed. A layer is a qcow2 image with the blocks that one backup has changed.
+
 // recover cleans up after an interrupted Writer, so that the folder matches its catalog.
 func (w *Writer) recover() error {
 	c := w.catalog
@@ -37,7 +41,8 @@ func (w *Writer) recover() error {
 			return err
 		}
 	}
-	// An administrator has removed these backups. The next pruning frees the room of those that nobody needs.
+	// An administrator has deleted these backups' folders by hand. The next pruning frees the layers that no other
+	// backup needs.
 	isRemoved := func(s model.Backup) bool { return w.dir.Lacks(dirOf(w.dir, &s)) }
 	for i := range c.Backups {
 		if s := &c.Backups[i]; (s == c.newest() || s.IsPinned()) && isRemoved(*s) {
@@ -63,8 +68,8 @@ func (c *catalog) unlistedNext(dir *confined.Dir) (*string, error) {
 	return find(names, func(name string) bool { return backupName().MatchString(name) && numberOf(name) == c.nextNumber() }), err
 }
 
-// adoptNext lists a backup that has its folder and follows the newest one. Its Writer may have been killed before it wrote the
-// catalog, but somebody may as well have put an earlier catalog back.
+// adoptNext adds to the catalog a complete backup that follows the newest listed one. Either its Writer was killed
+// before it wrote the catalog, or somebody has put an earlier catalog back.
 func (w *Writer) adoptNext() error {
 	c := w.catalog
 	name, err := c.unlistedNext(w.dir)
@@ -234,6 +239,7 @@ func (w *Writer) discardUncommitted() (err error) {
 	return w.sweep()
 }
 
+// prune applies the retention policy.
 func (w *Writer) prune(ctx context.Context, progress model.Progress) error {
 	c := w.catalog
 	if err := c.readMarkers(w.dir); err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file has random access to a backup.
+// This file reads chosen ranges of a backup, for a restore of only the differing blocks and for "urbdadm view --from".
+// A run is a range of consecutive blocks, and a chain is the list of qcow2 layers that make up a volume.
 
 var rangeBuffers = sync.Pool{New: func() any { return new([block.PerBatch * block.Size]byte) }}
 
@@ -71,7 +72,8 @@ func (r *Reader) Extent(ctx context.Context, volume int, run block.Run) (part bl
 	return part, err
 }
 
-// withChain calls do with the layers of a volume that has the blocks of a run. It may do so twice.
+// withChain checks that run lies within a volume, and calls do with that volume's layers. If a concurrent merge may
+// have made do fail, it reopens the layers and calls do once more.
 func (r *Reader) withChain(ctx context.Context, volume int, run block.Run, do func(chain) error) error {
 	v := r.backup.Volume(volume)
 	if v == nil || run.First < 0 || run.Count <= 0 || run.Count > block.Count(v.Size)-run.First {

@@ -15,6 +15,11 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
+// This file verifies stored backups by reading them back. Each new backup is verified at once, and a slow pass over all
+// older blocks advances with every backup. Backups share blocks through chains of layers, which are qcow2 images. So
+// each stored block is read once, and its corruption is charged to every backup that depends on it. Each block is
+// checked against its hash, and the XOR of a volume's hashes against the volume's checksum.
+
 // readBack is the position of the incremental verification of all stored blocks. The pass goes by volume offset, and
 // verifies each range in all backups, so neither a merge nor a new backup sets it back.
 type readBack struct {
@@ -171,9 +176,10 @@ func (w *Writer) continuePass(ctx context.Context, bytes int64, progress model.P
 // A verifier reads backups for a Writer, and collects their corruption.
 type verifier struct {
 	*Writer
-	ctx                     context.Context
-	progress                model.Progress
-	only                    map[int64]bool // If it is not nil, only what these backups add is read.
+	ctx      context.Context
+	progress model.Progress
+	only     map[int64]bool // If it is not nil, only what these backups add is read.
+	// Whether the blocks are verified against their hashes, and the hashes against the checksums.
 	withData, withChecksums bool
 	done, total             int64 // They are in bytes.
 
@@ -198,9 +204,12 @@ const mostCorrupt = 1 << 16
 type part struct {
 	backup        *model.Backup
 	volume, below *model.Volume // below is nil at the bottom of a chain.
-	listed        []*layer
-	own, rest     chain
-	unopened      error
+	// The catalog's entries for the layers in own.
+	listed []*layer
+	// own has the layers that this backup adds, and rest those below them.
+	own, rest chain
+	// Why a layer could not be opened, or nil.
+	unopened error
 }
 
 func (w *Writer) newVerifier(ctx context.Context, progress model.Progress) *verifier {

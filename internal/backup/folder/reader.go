@@ -16,6 +16,10 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
+// This file lists a folder, and reads whole volumes of a backup. A Reader takes no lease, so a Writer may prune and
+// merge layers, the qcow2 images with the blocks, while it reads. The Reader keeps its own backup from being removed by
+// locking the heads, the empty images on top of the layers, and reopens the layers if a merge has replaced them.
+
 // List reads what a folder holds.
 func List(dir *confined.Dir) (model.Listing, error) {
 	// The leases are read first, so that the listing includes the backup of a sender that has just ended.

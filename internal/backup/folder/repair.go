@@ -16,6 +16,10 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
+// This file implements "urbdadm backup --repair" for a folder whose catalog, the table of contents, is lost or corrupt.
+// Each backup's own folder has enough to list it again: a record (state.json), and the heads, which are empty qcow2
+// images that name the layers with the blocks.
+
 // asideDir begins the name of the folder that receives the corrupt catalog, and all files that a repair cannot list. So
 // a repair deletes nothing.
 const asideDir = "unlisted"

@@ -11,6 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
+// This file writes one volume of a new backup into layers, which are qcow2 images. A base layer has no parent, and an
+// overlay has only the blocks that differ from the layers below. The volume's checksum is the XOR of all block hashes,
+// so it is updated from the changed blocks alone.
+
 // checkpointEvery limits how much work a kill or a power cut costs a first backup. Tests shorten it.
 var checkpointEvery = 10 * time.Second
 
@@ -85,8 +89,8 @@ func (v *volumeWriter) layers() []*layerFiles {
 	return slices.DeleteFunc(append(slices.Clone(v.firstPass), v.base, v.overlay), func(l *layerFiles) bool { return l == nil })
 }
 
-// beforeChange is called before blocks are put into the overlay. In a second pass it makes that layer, and sees to it that
-// no block counts as changed twice.
+// beforeChange is called before blocks are put into the overlay. In a second pass it creates the overlay, and keeps a
+// block that both passes store from being counted twice.
 func (v *volumeWriter) beforeChange(r block.Run) (err error) {
 	if v.firstPass == nil {
 		return nil
@@ -102,6 +106,7 @@ func (v *volumeWriter) beforeChange(r block.Run) (err error) {
 	})
 }
 
+// resume continues an interrupted first backup from its checkpoint.
 func (v *volumeWriter) resume(u unfinished, size int64) (err error) {
 	if v.base, err = editLayer(v.w.dir, *v.w.catalog.layer(u.Layer)); err != nil {
 		return err
@@ -110,7 +115,7 @@ func (v *volumeWriter) resume(u unfinished, size int64) (err error) {
 	if err := v.base.image.Cut(u.Blocks); err != nil {
 		return v.base.explain(err)
 	}
-	// The clusters that were cut off are taken again, and must not have their old content after a power cut.
+	// The clusters that were cut off will be allocated again, and must not show their old content after a power cut.
 	if err := v.base.sync(); err != nil {
 		return err
 	}

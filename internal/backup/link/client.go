@@ -21,6 +21,10 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
+// This file is the client's side of the link to a folder on another machine. Several goroutines may have requests under
+// way. The server answers in order, so each request queues a waiter, and one goroutine hands the answers to the
+// waiters. A level is the number of an urbd release; see package release.
+
 // MaxPath bounds the name of a folder, in bytes.
 const MaxPath = 4095
 
@@ -43,6 +47,7 @@ type Client struct {
 
 	greeted chan struct{} // It is closed when the level of the server has been accepted.
 
+	// Counts the calls of Alive, for the heartbeats.
 	steps  atomic.Uint64
 	status model.Status
 	backup model.Backup
@@ -55,8 +60,9 @@ type waiter struct {
 	answer   chan []byte
 }
 
-// NewClient talks to a server through two pipes, which it takes over and closes when ctx ends. end is called once when they
-// are closed. It waits for the server, unless that has fallen silent, and may know why the server has ended.
+// NewClient talks to a server through two pipes, which it takes over and closes when ctx ends. end is called once,
+// after the pipes are closed. It has to wait for the server's process, unless isSilent says that the server has timed
+// out, and may return why the server has ended.
 func NewClient(ctx context.Context, in, out *os.File, timeout time.Duration, end func(isSilent bool) error) *Client {
 	c := &Client{in: in, out: &frameWriter{file: out}, end: end, ended: make(chan struct{}), greeted: make(chan struct{})}
 	c.unwatch = context.AfterFunc(ctx, c.closePipes)

@@ -19,6 +19,10 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
+// This file is the server's side of the link, which ssh starts as "urbdadm backup-node" on the machine with the folder.
+// The client's first call opens the folder for writing, for reading or for one operation. Later frames go to that
+// folder.Writer or folder.Reader.
+
 // A server serves one client, and opens at most one folder for it.
 type server struct {
 	base string

@@ -6,6 +6,10 @@ import (
 	"fmt"
 )
 
+// This file changes an image. Clusters are only ever appended to the file, so the file's length after the last finished
+// edit separates valid clusters from those of an interrupted edit. The caller stores that length, and passes it to
+// Edit.
+
 // Create begins an image in an empty file. The image is whole after Flush.
 func Create(file File, h Header) *Image {
 	return &Image{Header: h, file: file, clusters: firstFree, table: -1, pageNumber: -1}
@@ -26,7 +30,7 @@ func Edit(file File, length int64) (*Image, error) {
 	return im, nil
 }
 
-// isLeftOver reports whether an offset in the file is one that an interrupted edit has taken, and this edit has not taken yet.
+// isLeftOver reports whether a file offset lies in a cluster that only an interrupted edit has allocated.
 func (im *Image) isLeftOver(at int64) bool { return at/ClusterSize >= im.clusters }
 
 // Length is that of the file after Flush, in bytes.

@@ -24,6 +24,10 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
+// This file is the node's side of "urbdadm backup --every". The command starts an agent, a short-lived process, on each
+// node, and sends it one step at a time. The agent stores the schedule and starts the unit, the systemd service
+// urbd-backup@ that makes the backups. "Keys" are the credentials of a restic repository.
+
 // step is what a node is asked to do.
 type step string
 
@@ -43,8 +47,8 @@ type request struct {
 	Keys     *farcopy.Keys     `json:"Keys,omitempty"` // They open the repository of Schedule.
 
 	Anew bool `json:"Anew"` // A folder that has vanished may be begun again.
-	// IsCarried means that other nodes follow Schedule already. The node then neither creates the folder nor has to
-	// send a backup at once.
+	// IsCarried means that the schedule is being copied from other nodes, which follow it already. The node then
+	// neither creates the folder nor has to send a backup at once.
 	IsCarried bool `json:"IsCarried"`
 }
 
@@ -64,7 +68,7 @@ func Handler() remote.Handler {
 		if err := service.CheckName(q.Resource); err != nil {
 			return err
 		}
-		// The unit has no terminal for a password, and no agent with keys. So the check must do without them.
+		// The unit has no terminal for a password and no ssh-agent, so the check must work without them.
 		_, _ = unix.Setsid() // It fails below sshd, which has done the same, and from the second request on.
 		if err := os.Unsetenv("SSH_AUTH_SOCK"); err != nil {
 			return err

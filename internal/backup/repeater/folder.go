@@ -13,7 +13,8 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file reaches the folder through package backup.
+// This file has the backup unit's calls to its destination, through package backup. "Folder" stands for a restic
+// repository too. A poll is a listing of the destination.
 
 // pollTimeout limits a poll, because nothing else does while ssh logs in, or while a network share does not answer.
 const pollTimeout = time.Minute

@@ -12,6 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
+// This file decides whether a backup at the destination is of this cluster's data. Names do not prove that, so it
+// compares data generations, DRBD's UUIDs, with those that the backup has recorded.
+
 // identity is what this node knows of the data generations of its resource. They distinguish its backups from those of
 // another cluster with the same names, and from those made before an "init --from".
 type identity struct {
@@ -31,7 +34,7 @@ func originOf(r *control.Resource) string {
 
 type generations struct {
 	view.Generations
-	since time.Time // The present generation had begun by then.
+	since time.Time // When this node first saw the current generation.
 	// isTrusted means that the generations come from an UpToDate disk. Any other device knows only the current one at
 	// best.
 	isTrusted bool

@@ -13,6 +13,9 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
+// This file is the command's side of "urbdadm backup --every". It asks an agent on each node to check, install or
+// remove the schedule. The unit urbd-backup@ on each node then makes the backups.
+
 // A Job is one run of the command.
 type Job struct {
 	Resource  string
@@ -145,7 +148,8 @@ func (j *Job) showPlan(want *farcopy.Schedule, retention string) {
 	fmt.Fprint(j.Out, retention)
 }
 
-// takesFolderOver reports whether the newest backup of the node's folder is the one from which the resource has started anew.
+// takesFolderOver reports whether the folder's newest backup is the one from which "init --from" has created the
+// resource.
 func (n *node) takesFolderOver() bool {
 	return n.Listing != nil && len(n.Listing.Backups) > 0 && n.Listing.Backups[len(n.Listing.Backups)-1].Name() == n.Origin
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/urbd/urbd/internal/backup/farcopy"
 )
 
+// This file runs a round of the backup unit in the background: one backup, or one verification of the stored backups.
+
 // stallLimit is longer than the time after which a sender without progress loses its lease.
 const stallLimit = 3 * time.Minute
 
@@ -19,7 +21,7 @@ var errStalled = errors.New("the backup has made no progress for three minutes, 
 type round struct {
 	isBackup bool
 	began    time.Time
-	hasHelp  bool // Another node was fit when the round began.
+	hasHelp  bool // Another node could have sent a backup when the round began.
 	ctx      context.Context
 
 	done   chan struct{} // It is closed when result and err are set.
@@ -27,7 +29,7 @@ type round struct {
 	err    error
 }
 
-// ended never becomes ready for a nil round.
+// ended returns a channel that is closed when the round has ended. For a nil round it returns nil.
 func (r *round) ended() <-chan struct{} {
 	if r == nil {
 		return nil
@@ -35,7 +37,8 @@ func (r *round) ended() <-chan struct{} {
 	return r.done
 }
 
-// hasStalled is true also before the round has ended, which it cannot while it hangs in the kernel.
+// hasStalled reports whether the round was cancelled for lack of progress. The round may not have ended, because it may
+// hang in the kernel.
 func (r *round) hasStalled() bool { return errors.Is(context.Cause(r.ctx), errStalled) }
 
 func (r *runner) startBackup(ctx context.Context, self fitness) *round {

@@ -22,7 +22,10 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file is the main loop of a node's backup unit.
+// This file is the main loop of a node's backup unit, the systemd service that follows a schedule. Each step polls the
+// destination ("the folder"), asks turn.go whether this node should send a backup now, and publishes a status file for
+// health. A round is one backup or verification, and runs in the background. Times are by the steady clock of watch.go,
+// which is never set.
 
 const (
 	// maxPollPeriod limits how long it takes health to notice that the folder is gone.
@@ -58,13 +61,15 @@ type runner struct {
 	turn      turn
 	watch     watch
 
-	isPolling    chan struct{} // It has an element while a poll is under way, which may hang in a file system.
-	asksPeers    bool          // This diskless node got its last status from a peer.
-	seen         observation   // The result of the last poll that has reached the folder.
-	polled       time.Time     // When the last poll began, or that of the peer who has told of it.
-	pollErr      error
-	sendErr      error // That of this node's last backup, unless another node has sent one since.
-	round        *round
+	isPolling chan struct{} // It has an element while a poll is under way, which may hang in a file system.
+	asksPeers bool          // This diskless node got its last status from a peer.
+	seen      observation   // The result of the last poll that has reached the folder.
+	polled    time.Time     // When the last poll began, or that of the peer who has told of it.
+	pollErr   error
+	sendErr   error // That of this node's last backup, unless another node has sent one since.
+	// The round that is under way, or nil.
+	round *round
+	// This node begins no round before then.
 	restsUntil   time.Time
 	maintainedAt time.Time
 
@@ -149,7 +154,8 @@ func (r *runner) run(ctx context.Context) {
 	}
 }
 
-// step looks at the folder, and begins a backup if it is our turn. It returns how long to wait then.
+// step polls the destination, and begins a backup if it is this node's turn. It returns how long to wait before the
+// next step.
 func (r *runner) step(ctx context.Context) time.Duration {
 	resource := r.resource()
 	self := fitnessOf(resource)
@@ -183,8 +189,8 @@ func (r *runner) step(ctx context.Context) time.Duration {
 	return wait
 }
 
-// isAheadByRemovedNode reports whether the newest backup has writes that no member can have any more. While its sender is
-// configured it may come back, and then its data may be the ones that count.
+// isAheadByRemovedNode reports whether the newest backup has writes that this node lacks, and was sent by a node that
+// has since been removed. A sender that is still configured may come back with those writes.
 func (r *runner) isAheadByRemovedNode(resource *control.Resource) bool {
 	s := r.seen.ahead
 	return s != nil &&
@@ -192,7 +198,8 @@ func (r *runner) isAheadByRemovedNode(resource *control.Resource) bool {
 		slices.ContainsFunc(r.removed(), func(n removed.Node) bool { return isSameHost(n.Name, s.Node) })
 }
 
-// giveUpNewest pins the backup that is ahead as given up, so that the schedule can continue.
+// giveUpNewest marks the newest backup, which has writes that the cluster has lost, as given up. The backup stays
+// pinned, and no longer blocks the schedule.
 func (r *runner) giveUpNewest(ctx context.Context, resource *control.Resource) {
 	s := r.seen.ahead
 	_, r.pollErr = pollWithTimeout(ctx, r.isPolling, func(ctx context.Context) (model.Listing, error) { return model.Listing{}, r.giveUp(ctx, s.Name()) })

@@ -5,6 +5,8 @@ import (
 	"slices"
 )
 
+// This file copies an existing schedule to the nodes that "urbdadm apply" adds.
+
 // Spread copies the schedule that one of Hosts has to those hosts in staying that lack it. It asks for no confirmation.
 func (j *Job) Spread(staying []string) error {
 	defer j.close()

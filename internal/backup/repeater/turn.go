@@ -9,7 +9,10 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// This file decides when this node sends a backup. It has no I/O and no clock.
+// This file decides when this node sends a backup. The sender is the node that has stored the newest backup. It keeps
+// that job, because only its daemon has tracked the changes since. Another node takes over when a backup is overdue,
+// and waits longer the lower it ranks. A node is fit if it has UpToDate disks and quorum. The file has no I/O and no
+// clock.
 
 // fitness says whether this node can send a backup, and how it ranks among its peers.
 type fitness struct {
@@ -66,7 +69,7 @@ type turn struct {
 // pause is the time between two polls of a node that is not the sender, and between two attempts that fail.
 func (t *turn) pause() time.Duration { return min(max(t.period/3, shortestPause), longestPause) }
 
-// pauseAfter is shorter while the folder lacks a backup that is needed now.
+// pauseAfter returns the pause after a poll, which is shorter while the destination lacks a backup that is needed now.
 func (t *turn) pauseAfter(folder observation) time.Duration {
 	if folder.isOwed || folder.newest.IsZero() {
 		return min(t.pause(), urgentPause)

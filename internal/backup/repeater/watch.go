@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file decides which backup counts as the newest good one, and how old its data are. It has no I/O and no clock.
+// This file decides which backup "counts", as the newest verified backup of this resource's data, and how old its data
+// are. The schedule and health both go by that age. The file has no I/O and no clock.
 
 // A moment is a reading of this node's two clocks. Every time in this package is by the steady clock, unless it is
 // called a date.

@@ -12,7 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// This file has restic check the repository, and records the damage that it finds.
+// This file runs "restic check", and records the corruption that it finds in a note, which is urbd's metadata record in
+// the repository. A read-back is the daily check, which also reads the next part of the data. The catalog is the result
+// of replaying all notes.
 
 var (
 	// saysPackIsMissing is enough to fail a check. restic 0.14 would go on to retry each tree in that pack for most of
@@ -108,7 +110,8 @@ func (r *Repository) ReadBackIfIdle(ctx context.Context) error {
 	return r.readBackIfIdle(ctx, c)
 }
 
-// readBackIfIdle leaves the work to a daily backup, because that prunes only when it finds the read-back due.
+// readBackIfIdle does the read-back only if no backup was stored within maintenancePeriod. A backup prunes only when it
+// finds the read-back due, so doing it here would keep the backups from pruning.
 func (r *Repository) readBackIfIdle(ctx context.Context, c *catalog) error {
 	newest := c.newest()
 	if newest == nil || c.ID == "" || c.damage != "" || time.Since(newest.Time).Abs() < maintenancePeriod || time.Since(c.Maintained).Abs() < maintenancePeriod/2 {

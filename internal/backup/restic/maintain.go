@@ -10,7 +10,9 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file has the operations that need no volume.
+// This file has the operations on a repository that need no volume: listing, pinning, applying the retention policy and
+// pruning. As in restic, "forget" removes snapshots and "prune" frees their space. urbd keeps its metadata in notes,
+// which are small restic snapshots, and a backup is a snapshot with the data plus the note that commits it.
 
 const (
 	// maintenancePeriod is how often a part of the repository is verified, and the repository is pruned. Both lock all
@@ -107,8 +109,9 @@ func (r *Repository) pin(ctx context.Context, c *catalog, s *backup, holder stri
 }
 
 // maintain forgets the backups that are no longer needed. Once in each maintenancePeriod it also verifies a part and
-// prunes, and with frees it prunes at once. Nothing is removed from a repository that needs a repair. Nothing is pruned
-// without a check just before, because restic's pruning can lose data if the index refers to packs that are gone.
+// prunes, and if frees is set it prunes at once. Nothing is removed from a repository that needs a repair. Nothing is
+// pruned without a check just before, because restic's pruning can lose data if the index refers to packs that are
+// gone.
 func (r *Repository) maintain(ctx context.Context, c *catalog, frees bool) (err error) {
 	if c.damage != "" {
 		return fmt.Errorf("nothing is removed while the repository needs a repair: %s. Run '%s'", c.damage, RepairCommand)
@@ -181,7 +184,7 @@ func (r *Repository) forget(ctx context.Context, c *catalog) error {
 	return nil
 }
 
-// unneeded returns the IDs of the snapshots that may be forgotten. Any part of them may go without the rest.
+// unneeded returns the IDs of the snapshots that may be forgotten. Forgetting only some of them is safe too.
 func (c *catalog) unneeded() (ids []string) {
 	newest := c.newest()
 	if newest == nil {

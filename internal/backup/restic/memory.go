@@ -18,8 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file has what a machine records locally about a repository, because the repository cannot be relied on for it:
-// corruption that could not be recorded there, and which backups should exist.
+// This file has what a machine records locally about a repository, because the repository cannot be relied on for it.
+// One file keeps corruption that could not be recorded in the repository. Another, the inventory, lists the backups
+// that should exist, so that vanished ones are noticed. The catalog is what the repository itself says, through urbd's
+// metadata records (notes).
 
 // Memory says where a machine keeps those records. The zero value keeps nothing.
 type Memory struct {
@@ -27,7 +29,7 @@ type Memory struct {
 	Destination string // The repository, as the user names it.
 
 	Resource  string // The resource of this node that stores there, or "". Only such a repository has an inventory.
-	IsDefault bool   // The name of Resource stands for the repository.
+	IsDefault bool   // The repository is the saved destination of Resource.
 
 	HasNodeKeys bool // The repository is opened with the keys that this node keeps, and not with others from the command line.
 }

@@ -19,7 +19,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file reads and writes the notes, which are to a repository what the catalog file is to a folder.
+// This file reads and writes urbd's metadata in a repository. A note is one record, such as "these data form a backup",
+// "pin that backup" or "the repository is corrupt". Each note is stored in a tag of a small restic snapshot, and is
+// never changed. Replaying all notes in order gives the catalog. A backup's data are in another snapshot, which the
+// notes refer to by a random key.
 
 // These are the tags of our snapshots. All have ownTag, and either dataTag or noteTag with a value.
 const (
@@ -55,6 +58,7 @@ type note struct {
 	Unpin  []string      `json:"release,omitempty"` // These holders remove their pins.
 	Damage string        `json:"damage,omitempty"`  // A read has failed. Backups share their data, so all are suspect.
 
+	// The snapshot that stores the note.
 	of snapshot
 }
 
@@ -89,7 +93,8 @@ func (s *snapshot) hasOwnHost() bool { return strings.HasPrefix(s.Host, hostPref
 // backup is a model.Backup with its snapshots.
 type backup struct {
 	model.Backup
-	key        string
+	key string
+	// data has the volumes, and note commits the backup.
 	data, note snapshot
 
 	// isLost means that the snapshot of the data is unreadable, or differs from what the note says, as after "restic
@@ -371,8 +376,9 @@ func (r *Repository) copyNote(ctx context.Context, c *catalog, n note) error {
 	return r.addFile(ctx, file, slices.DeleteFunc(slices.Clone(n.of.Tags), func(tag string) bool { return tag == ownTag })...)
 }
 
-// protectNotes copies each note of 0.6 that is still needed to a host name of its own. See backupArgs. The data cannot be copied
-// in that way, so a user's policy still thins them out, but those that it keeps have their notes.
+// protectNotes copies each note of 0.6 that is still needed to a snapshot with a host name of its own, which protects
+// it from a user's "restic forget" (see backupArgs). The data snapshots cannot be copied in that way, so such a policy
+// still thins them out, but the survivors keep their notes.
 func (r *Repository) protectNotes(ctx context.Context, c *catalog) error {
 	unneeded, isProtected := c.unneeded(), map[string]bool{}
 	for _, n := range c.notes {

@@ -26,7 +26,8 @@ import (
 	"github.com/urbd/urbd/internal/proc/program"
 )
 
-// This file runs restic, and tells its failures apart.
+// This file runs the restic program as a child process. It sets the environment, waits for locks, ends a restic that
+// makes no progress, and turns restic's messages into errors that callers can tell apart.
 
 // A Repository is the location of a restic repository, with its credentials.
 type Repository struct {
@@ -61,7 +62,7 @@ type missing struct{}
 func (missing) Error() string { return "it holds no backup. Check the name of the repository" }
 func (missing) Unwrap() error { return model.ErrNoCatalog }
 
-// Restic before 0.17 exits with 1 for every failure, so its words have to tell them apart.
+// Restic before 0.17 exits with 1 for every failure, so failures are told apart by its messages.
 var (
 	saysPassword = pattern.Lazy(`wrong password or no key found`)
 	saysLocked   = pattern.Lazy(`repository is already locked`)
@@ -165,8 +166,8 @@ func (r *Repository) environment() (env []string) {
 			env = append(env, "HOME="+self.HomeDir)
 		}
 	}
-	// Newer releases list only the snapshots of RESTIC_HOST, which a file of keys may have for the backups of other programs.
-	// Reports of progress would pass for progress.
+	// Newer releases list only the snapshots of RESTIC_HOST, which the user's --env-file may set for other backups, so
+	// it is cleared. Progress reports are turned off, because watch would take their output for progress.
 	return slices.Concat(env, r.Env, []string{"RESTIC_REPOSITORY=" + r.withLogin(), "RESTIC_PASSWORD=" + r.Password, "RESTIC_HOST=", "RESTIC_PROGRESS_FPS="})
 }
 

@@ -15,6 +15,10 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
+// This file reads a backup from a repository, through "restic mount". A volume is stored as pieces, which are files of
+// 4 to 32 MiB, and the backup's table has the SHA-256 digest of each. A few pieces are fetched ahead and kept in
+// memory.
+
 // A Reader reads one backup, and verifies each piece against its digest. Its methods are those of backup.Reader. It writes
 // nothing to the store, and takes no lock.
 type Reader struct {
@@ -100,7 +104,7 @@ func (r *Reader) unmount() error {
 	return err
 }
 
-// start begins to fetch a piece, unless that is under way. It takes the buffer of the fetch that was asked for the longest ago.
+// start begins to fetch a piece, unless that is under way. It reuses the buffer of the least recently requested fetch.
 func (r *Reader) start(id pieceID) *fetch {
 	if i := slices.IndexFunc(r.fetches, func(f *fetch) bool { return f.pieceID == id }); i >= 0 {
 		f := r.fetches[i]

@@ -15,7 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file has the table of a backup's pieces. It is stored as one line of JSON, and then an entry for each piece of each volume.
+// This file has the table of a backup. restic stores each volume as pieces, which are files of 4 to 32 MiB. The table
+// has each piece's digest, and its version, which is the mtime by which restic recognizes an unchanged file. The table
+// is stored as one line of JSON, followed by a binary entry for each piece of each volume.
 
 const mib = 1 << 20
 

@@ -17,6 +17,10 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
+// This file is the read-only FUSE file system from which restic reads a backup's volumes. It presents each volume as
+// pieces, which are files of 4 to 32 MiB. An unchanged piece keeps its mtime (its version), so restic skips it without
+// reading.
+
 // A tree shows restic the pieces of a table as files:
 //
 //	volume0/size                       the volume's size in bytes, as a line of text

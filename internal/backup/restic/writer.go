@@ -19,6 +19,11 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
+// This file stores a backup in a repository. Each volume is cut into pieces, which restic reads as files from the FUSE
+// tree of tree.go, and a table records each piece's digest and version (its mtime). Only pieces that the view, the
+// resource's temporary snapshot, lists as changed get a new version, so restic reads only those. Commit then stores a
+// note, the metadata record that makes the data a backup.
+
 // ErrDisputed means that the disks differ in a piece, and that this node's copy is not the one which the repository
 // has.
 var ErrDisputed = errors.New("a scrub has found that the disks differ")
@@ -33,8 +38,8 @@ type Writer struct {
 	number int64    // That of the new backup.
 	before *table   // That of the newest backup, or nil.
 	table  *table   // That of the last pass, and at first the same as before.
-	data   snapshot // It has the data of table.
-	key    string   // It is empty until a pass is stored.
+	data   snapshot // The restic snapshot with the data of table.
+	key    string   // The random key by which notes refer to data, or "" before the first pass is stored.
 
 	since checkpoint // All that the Writer has stored before this checkpoint is known to be there.
 	keys  []string   // Those of all passes that have begun.
@@ -101,7 +106,7 @@ func (w *Writer) Begin(ctx context.Context, q model.Request, _ model.Progress) (
 		return fmt.Errorf("%w: %s. A new backup would share the damaged data. Run '%s'", model.ErrDamaged, c.damage, RepairCommand)
 	}
 	// The catalog was read before the view was opened. So a backup that others overtake does not get a higher number
-	// than theirs.
+	// than they do.
 	w.number = 1
 	if c.newest() != nil {
 		w.number += c.newest().Number
@@ -369,7 +374,8 @@ func (w *Writer) Commit(ctx context.Context) (model.Backup, error) {
 	if err := w.repository.addNote(ctx, w.catalog, note{Data: w.key, Tree: w.data.Tree, Backup: &s}, w.table.write, spare, label); err != nil {
 		return s, err
 	}
-	// Until the note, another sender may have taken the data for the remains of a backup that has failed long ago.
+	// Before the note existed, another sender may have forgotten the data as the remains of a backup that failed long
+	// ago.
 	c, err := w.repository.readCatalog(ctx)
 	if err != nil {
 		return s, err

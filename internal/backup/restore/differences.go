@@ -13,7 +13,8 @@ import (
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
-// This file restores only the blocks of a volume that differ from the backup.
+// This file restores only the blocks of a volume that differ from the backup. It finds them, verifies them in the
+// backup, and then writes them.
 
 // A readableTarget can be read until the first write.
 type readableTarget interface {
@@ -26,11 +27,12 @@ type differences struct {
 	from   backup.Reader
 	volume model.Volume
 
-	// The blocks are listed one by one, until that takes too much memory. The set has grains, which are larger in a large volume.
+	// listed has the exact runs until they take too much memory. set then takes over, which is a bitmap with coarser
+	// units (grains).
 	listed []block.Run
 	set    *grains.Set
 
-	holes int64 // So many of their bytes are holes of the backup, which have not been compared.
+	holes int64 // The bytes among the differences that are holes in the backup, and have not been compared.
 }
 
 func (d *differences) add(r block.Run) {

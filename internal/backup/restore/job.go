@@ -18,6 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
+// This file has the steps of a restore. Before anything is overwritten, the job pins the backup against pruning,
+// verifies it, and has the target store a record that a restore is unfinished. While that record exists, applications
+// cannot use a resource's half-written volumes, and repeating the command continues with the same backup.
+
 // A Target is a resource, a disk or a file, together with the record of an unfinished restore to it.
 type Target interface {
 	// Last returns that record.
@@ -43,8 +47,8 @@ type Job struct {
 
 	IsChecked bool // The caller has just checked the backup.
 	IsFull    bool // Every block is written, and the target is not read.
-	// Undo, unless it is empty, names a backup of the Resource that was made after Open. Write overwrites nothing that
-	// this backup cannot bring back.
+	// Undo, unless it is empty, names a backup of the Resource that was made after Open, for undoing a rollback. Write
+	// overwrites nothing that this backup cannot bring back.
 	Undo string
 
 	Progress func(step string, done, total int64)
@@ -162,7 +166,7 @@ func closeAll(targets []VolumeTarget) {
 	}
 }
 
-// beginning returns the record of this job, which follows the record before.
+// beginning returns the record that says that this job has begun. before is the target's previous record.
 func (j *Job) beginning(before control.Restore) control.Restore {
 	r := control.Restore{Volumes: j.leftOf(before), Node: j.Node, Destination: absolute(j.Destination), Backup: j.Backup.Name(), IsPart: j.Volume != nil, IsDestinationReadOnly: j.Holder == ""}
 	for _, v := range j.Volumes {
@@ -171,7 +175,7 @@ func (j *Job) beginning(before control.Restore) control.Restore {
 	return r
 }
 
-// Announce has the restore count as unfinished before Open. It is for a resource that has no data yet.
+// Announce records the restore as unfinished already before Open. It is for a resource that has no data yet.
 func (j *Job) Announce(ctx context.Context) error {
 	return j.To.Remember(ctx, j.beginning(j.To.Last()))
 }
@@ -325,7 +329,7 @@ func (j *Job) check(ctx context.Context) error {
 	return nil
 }
 
-// withdraw ends a job that has overwritten nothing.
+// withdraw ends a job that has overwritten nothing, and puts the target's previous record back.
 func (j *Job) withdraw(ctx context.Context, before, begun control.Restore, why error) error {
 	j.suspect(ctx, why)
 	isInterrupted := ctx.Err() != nil
@@ -450,7 +454,8 @@ func (j *Job) warn(format string, args ...any) {
 	terminal.Labelled(j.Stderr, "warning", fmt.Sprintf(format, args...))
 }
 
-// absolute returns a folder as other commands find it. The record has to fit into a note, so a very long name is cut.
+// absolute returns a destination with an absolute path, so that other commands find it. The daemons exchange the record
+// in a message of limited size, so a very long name is cut.
 func absolute(p backup.Destination) string {
 	if whole, err := filepath.Abs(p.Path); err == nil && p.IsLocalFolder() {
 		p.Path = whole

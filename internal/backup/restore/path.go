@@ -24,6 +24,10 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file restores one volume to a plain file or to a block device. A file is written under a temporary name and then
+// renamed. A block device is overwritten in place, by disk.go. The record that a restore is unfinished is kept in a
+// state file on this machine.
+
 // A Path is a Target that is a file, which need not exist, or a disk. A file on this machine records the restore.
 type Path struct {
 	unfinished.Path

@@ -25,6 +25,11 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
+// This file restores to a running resource, through the block devices or NBD sockets of its Primary, so the writes are
+// replicated like any others. The "record" here is the one of package unfinished. It says which volumes are half
+// restored, keeps applications away from them, and has to be stored by all nodes with disks before the first write. A
+// node's "folder" is /var/lib/urbd, where it stores that record.
+
 // ErrNotUp says that the daemon does not have a resource.
 var ErrNotUp = errors.New("is not up on this node")
 
@@ -35,7 +40,7 @@ type Resource struct {
 	now    *control.Resource
 	last   control.Restore
 
-	written   uint64 // It is what sectorsWritten returned before Open.
+	written   uint64 // What sectorsWritten returned during Open.
 	hasFailed bool   // The last record was a beginning that not all nodes have stored.
 }
 

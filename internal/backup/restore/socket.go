@@ -10,6 +10,9 @@ import (
 	"syscall"
 )
 
+// This file is a minimal NBD client, with which a restore writes to a volume that the daemon serves on a Unix socket
+// instead of a block device.
+
 // These are the few constants of the NBD protocol that a restore needs.
 const (
 	nbdMagic      = 0x4e42444d41474943

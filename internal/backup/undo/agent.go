@@ -23,6 +23,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file is the node's side of "urbdadm snapshot" and "urbdadm rollback". The command starts an agent, a short-lived
+// process, on each node, and sends it one step at a time. A snapshot here is a backup that is pinned under a name.
+
 // step is what a node is asked to do.
 type step string
 
@@ -101,7 +104,8 @@ type Machine struct {
 	Backup func(resource string) (backup.Options, error)
 }
 
-// agent does one step at a time. A step that takes long is answered with its progress, and goes on meanwhile.
+// agent does one step at a time. While a long step runs, the agent replies with its progress, and the command asks
+// again with stepAwait.
 type agent struct {
 	Machine
 	ended    chan outcome // It is nil unless a step is under way.

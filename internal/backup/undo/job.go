@@ -16,6 +16,9 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
+// This file has what "urbdadm snapshot" and "urbdadm rollback" share. It starts an agent on each connected node, finds
+// the destination of the resource's backups, and chooses the sender, which is the node that stores the next backup.
+
 // A Job is one run of a command.
 type Job struct {
 	Resource    string
@@ -144,8 +147,8 @@ func (j *Job) newest() *model.Backup {
 	return &j.listing.Backups[len(j.listing.Backups)-1]
 }
 
-// knownDestination returns the destination that the nodes know, or nil. That of a schedule wins, then the higher
-// version, and then that of the node near.
+// knownDestination returns the destination that the nodes have saved, or nil. It prefers that of a schedule, then the
+// highest version, and then the one on the node near.
 func (j *Job) knownDestination(near *node) (_ *farcopy.SavedDestination, isRepeated bool) {
 	for _, wantsSchedule := range []bool{true, false} {
 		knowing := slices.DeleteFunc(slices.Concat([]*node{near}, j.nodes), func(n *node) bool { return n.Saved == nil || n.IsRepeated != wantsSchedule })
@@ -157,7 +160,8 @@ func (j *Job) knownDestination(near *node) (_ *farcopy.SavedDestination, isRepea
 }
 
 // findDestination chooses the destination, and spells it so that it means the same on every node. A folder or a
-// repository that the command names without a host is on this node, and such a folder of a schedule is on near.
+// repository that the command names without a host is on this node. A schedule's folder without a host is on near, the
+// first node with disks.
 func (j *Job) findDestination(near *node) (err error) {
 	j.saved, j.isRepeated = j.knownDestination(near)
 	if j.saved != nil {

@@ -9,6 +9,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file applies the decisions of package rules to the service's floating IP addresses. The kernel gives each
+// address a lifetime of a few seconds, so the address disappears by itself from a node that stops renewing it.
+
 // findAddresses chooses the interfaces of a service's addresses.
 func findAddresses(s *servicefile.Service) (all []*floating.Address, err error) {
 	for _, a := range s.Addresses {

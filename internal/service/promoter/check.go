@@ -16,7 +16,8 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file runs the command of --check.
+// This file runs the administrator's health check, the shell command of --check, while the service runs. rules.Checks
+// decides how many failed runs count as a failure of the service.
 
 func (w *watch) runChecks(ctx context.Context) {
 	checks := rules.Checks{Since: servicefile.Now()}

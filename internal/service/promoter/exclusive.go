@@ -10,8 +10,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file keeps a service on one node when the resource has no record. That is the case after 'primary --force' until
-// all nodes are back, on a single node, and on the pair that a single node grows into.
+// This file keeps a service on one node when the resource has no record. The record is the value, agreed by a majority,
+// that names the Primary and so allows only one. There is none after 'primary --force' until all nodes are back, on a
+// single node, and on the pair that a single node grows into.
 //
 //  1. Without a record, no promoter takes over from a lost node. It promotes its own node only if every other disk is
 //     connected or is excluded from quorum: it has left as Outdated, or an administrator has declared it gone.

@@ -18,8 +18,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file keeps the members of a service from running on a node that does not have it. Each member has a fence, which
-// is a drop-in that lets it start only while the permit exists.
+// This file keeps the members of a service, which are its systemd units, from running on a node that does not have the
+// service. Each member has a fence: a drop-in that lets the unit start only while the permit exists. The permit is a
+// file in /run that the promoter creates on the Primary before the start, and withdraws before the stop.
 
 func permitPath(resource string) string { return servicefile.RunPath(resource, "permit") }
 

@@ -18,6 +18,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file reads systemd's units and unit files for package members, which decides which units are members of a
+// service and so have to move with it.
+
 // FindMembers asks this node's systemd which units belong to a service.
 func FindMembers(ctx context.Context, resource string, s *servicefile.Service) (set members.Set, err error) {
 	if len(s.Units)+len(s.Mounts) == 0 {
@@ -87,8 +90,8 @@ func mountsFor(s *servicefile.Service, paths []string) (names []string) {
 	return names
 }
 
-// dependentsOf returns the loaded units that require a mount of a service. A mount knows them as soon as it has its file.
-// Before the set-up each unit has to be asked.
+// dependentsOf returns the loaded units that require a mount of a service. Once the mount's unit file exists, systemd
+// lists them among the mount's properties. Before the set-up each loaded unit has to be asked.
 func dependentsOf(ctx context.Context, conn *systemd.Conn, s *servicefile.Service) (names []string, err error) {
 	var asked []systemd.State
 	for _, mount := range mountUnits(s) {
@@ -116,7 +119,8 @@ func dependentsOf(ctx context.Context, conn *systemd.Conn, s *servicefile.Servic
 
 var pullingLine = pattern.Lazy(`(?m)^(?:Wants|Requires|BindsTo|Upholds)\s*=(.*)$`)
 
-// pullsInFiles returns, for each unit, the services whose files in some folders seem to want it.
+// pullsInFiles maps each unit's name to the services whose files in dirs mention it in Wants=, Requires=, BindsTo= or
+// Upholds=.
 func pullsInFiles(dirs []string) map[string][]string {
 	by := map[string][]string{}
 	for _, dir := range dirs {
@@ -190,6 +194,7 @@ func readUnit(ctx context.Context, conn *systemd.Conn, resource string, s *servi
 // resetOfConditions matches a line that makes systemd forget all conditions of the files that it has read before.
 var resetOfConditions = pattern.Lazy(`(?m)^\s*Condition\w+\s*=[ \t\r]*$`)
 
+// whyUnfenceable returns why urbd's drop-in could not confine a unit to one node, with advice, or "".
 func whyUnfenceable(resource string, p properties) string {
 	if p["Transient"] == true {
 		return "is transient, so no node could start it again. Write a unit file for it"

@@ -229,7 +229,8 @@ func (f *Fitness) checkUnit(ctx context.Context, s *servicefile.Service, name st
 		needed = append(needed, names...)
 	}
 	if file, _ := unit["FragmentPath"].(string); strings.HasSuffix(name, ".target") && strings.HasPrefix(file, "/etc/") {
-		// A target is active also without what it wants. That of a package may want units that are optional.
+		// A target is active even if the units that it wants are missing, so those are checked here. A package's
+		// target, outside /etc, may want optional units.
 		wanted, _ := unit["Wants"].([]string)
 		needed = append(needed, slices.DeleteFunc(wanted, func(u string) bool { return !strings.HasSuffix(u, ".service") })...)
 	}

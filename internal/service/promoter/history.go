@@ -9,6 +9,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file records where the service has run. A tenure is one period in which a node had the service. The promoters
+// exchange their newest tenures in notes, which are short status messages, so that every node has the whole history.
+
 // A historyTracker maintains the history of the service as this node knows it. It does no I/O.
 type historyTracker struct {
 	node    string

@@ -13,8 +13,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file lets the main loop sleep while package rules allows it, and wakes the loop when one of the rules' inputs
-// may have changed.
+// This file lets the main loop sleep while package rules allows it. Events of the daemon and of the node wake the loop.
+// While it sleeps, the loop still sends heartbeats: it rewrites its status file and resends its note, the status
+// message for the peers.
 
 // settleTime is how long the loop keeps polling after an event of the daemon, or a change of its own phase. Some facts
 // change only after the event has caused an exchange between the nodes.
@@ -86,8 +87,8 @@ func isHeartbeatDue(last, now time.Duration) bool {
 	return now/servicefile.StatusPeriod != last/servicefile.StatusPeriod
 }
 
-// pauseAfter returns how long the loop sleeps, unless an event comes first. The last step began at steppedAt, and
-// returned the idle time.
+// pauseAfter returns how long the loop sleeps, unless an event comes first. steppedAt is when the last step began, and
+// idle is that step's rules.Decision.Idle.
 func pauseAfter(steppedAt, idle time.Duration) time.Duration {
 	now := servicefile.Now()
 	if idle == 0 {

@@ -19,6 +19,10 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file carries out the jobs that the state machine of package rules asks for: promote, mount, unmount and demote.
+// A job runs on its own goroutine, and may be repeated after a failure or a restart. The permit is the file whose
+// existence lets systemd start the service's units on this node.
+
 // A worker runs one job. It has copies of its inputs, because it runs concurrently with the main loop.
 type worker struct {
 	resource string
@@ -75,7 +79,8 @@ func (w worker) mount(ctx context.Context) error {
 	return start(ctx, mountUnits(w.service))
 }
 
-// unmount frees the volumes from all that uses them although the units have stopped, such as a shell or a container.
+// unmount unmounts the volumes, and kills whatever still uses them after the units have stopped, such as a shell or a
+// container.
 func (w worker) unmount(ctx context.Context) (err error) {
 	var mounted []*evict.FileSystem
 	for _, m := range slices.Backward(w.service.Mounts) {

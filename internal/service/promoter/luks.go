@@ -21,8 +21,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file opens and closes the LUKS below a mount that has a key file. The link that systemd mounts then leads to the
-// mapping, so the unit's file and package evict need to know nothing of it.
+// This file opens and closes the LUKS mapping below a mount that has a key file, and tests the key on nodes that do not
+// run the service. systemd mounts a symbolic link (see volumeLink), which then points to the mapping. The mount unit
+// and package evict therefore need not know about LUKS.
 
 const (
 	cryptsetup     = "cryptsetup"
@@ -37,7 +38,7 @@ func mappingPath(resource string, m servicefile.Mount) string {
 	return "/dev/mapper/" + mappingName(resource, m)
 }
 
-// unlock returns the device that has the file system of a mount.
+// unlock opens the LUKS mapping of a mount that has a key file, and returns the device that holds the file system.
 func (w worker) unlock(ctx context.Context, m servicefile.Mount, d *control.Device) (string, error) {
 	if m.KeyFile == "" {
 		return Device(d), nil

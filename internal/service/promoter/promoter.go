@@ -21,22 +21,29 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file is the promoter's main loop. Each step reads the service file and the daemon's state, passes them to the
+// state machine of package rules, and carries out its decision. Slow work runs as a job on another goroutine, because
+// the loop has to renew the floating addresses several times a second.
+
 // period is the interval between two steps, unless the promoter is idle. It has to be well below half a lease.
 const period = 150 * time.Millisecond
 
 type promoter struct {
+	// resource is the resource's name, and setup is the path of urbdsetup.
 	resource, setup string
 	log             zerolog.Logger
 
-	service    *servicefile.Service
-	fileErr    error // Why the service's file could not be read last.
-	machine    rules.Machine
-	daemon     daemon
-	readiness  *readiness
-	addresses  []*floating.Address // Set while this node has the addresses.
-	eviction   eviction
+	service   *servicefile.Service
+	fileErr   error // Why the service's file could not be read last.
+	machine   rules.Machine
+	daemon    daemon
+	readiness *readiness
+	addresses []*floating.Address // Set while this node has the addresses.
+	eviction  eviction
+	// The promoter exits once the service has stopped.
 	isQuitting bool
 
+	// Reports changes of units, mounts, interfaces and files.
 	node         *changes.Watcher
 	events       *changes.Listener // Wakes the loop.
 	wokenAt      atomic.Int64      // The time of the last call of wake, as a time.Duration.
@@ -44,6 +51,7 @@ type promoter struct {
 
 	done      chan error // It is nil while no job is under way.
 	cancelJob context.CancelFunc
+	// The last error of a job that was logged.
 	lastError string
 
 	watch       *watch // It is nil unless the service runs.

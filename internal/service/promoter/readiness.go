@@ -19,6 +19,10 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file keeps a standby node's answer to "could I take the service over?" up to date, by repeating CheckNode in the
+// background. The promoter sends the answer to its peers in a note, a short status message that the daemons relay. The
+// note also carries the newest tenures, the periods in which a node had the service.
+
 const (
 	checkPeriod = 2 * time.Second // How often a promoter repeats CheckNode while its node changes.
 	notePeriod  = time.Second     // How often it resends its note after an event, such as a new connection.
@@ -33,6 +37,7 @@ const (
 // readiness tracks whether this node could run the service, and the service's history, and sends both to the peers in
 // notes. All of its I/O runs outside the main loop.
 type readiness struct {
+	// When the promoter started.
 	since   time.Duration
 	fitness *Fitness // It is nil until the first check has ended.
 	toCheck atomic.Pointer[checkInput]
@@ -40,7 +45,9 @@ type readiness struct {
 	checked chan checkResult
 
 	tracker historyTracker
-	stored  servicefile.History
+	// The history that was last queued for the disk.
+	stored servicefile.History
+	// The note that was last queued for the peers.
 	note    string
 	notedAt time.Duration
 

@@ -15,6 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file queries the daemon for the resource's state, and converts the answer for package rules. Each query also has
+// a Primary renew its lease: a majority's confirmation that no other node will be promoted for a short time.
+
 // daemonTimeout is how long the loop waits for the daemon. The addresses have expired by then.
 const daemonTimeout = 2 * time.Second
 
@@ -74,8 +77,8 @@ func (d *daemon) load(name string) (*control.Resource, error) {
 	return &t.Resources[0], nil
 }
 
-// isReplaced reports whether another node has been promoted in this one's place. A daemon that learns this while it takes a
-// Primary over waits until somebody demotes it.
+// isReplaced reports whether another node has been promoted in this node's place. A restarted daemon that finds this
+// out while it resumes as Primary waits until it is demoted.
 func isReplaced(r *control.Resource) bool {
 	return slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Facts.Replaced })
 }

@@ -17,6 +17,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file generates systemd's files for a service: a mount unit for each volume, and a drop-in for each member, which
+// is any unit that belongs to the service. Each file has a condition that lets its unit start only while the permit
+// file exists, which is on the node that runs the service.
+
 // unitFile reads the files of systemd. It refuses one that is no regular file, or that has more than 1 MiB.
 var unitFile stored.Kind
 

@@ -15,7 +15,8 @@ import (
 	"github.com/urbd/urbd/internal/service/promoter/members"
 )
 
-// This file starts and stops all members of a service.
+// This file starts, stops and kills the members of a service: the units that the administrator has named, and those
+// that package members has found to belong with them.
 
 // startUnits starts the named units one after the other, and with them the members that a boot would have started.
 func (w worker) startUnits(ctx context.Context) error {
@@ -95,8 +96,8 @@ func (w worker) kill(ctx context.Context) {
 	}
 }
 
-// killPrograms kills all processes of the members but the commands that stop them. Those may have more to undo, such as
-// the exports of the kernel's NFS server.
+// killPrograms kills all processes of the members, except for their running stop commands. Such a command may have more
+// to undo, such as the exports of the kernel's NFS server.
 func killPrograms(ctx context.Context, set *members.Set) error {
 	states, err := statesOfMembers(ctx, set)
 	if err != nil || len(states) == 0 {
@@ -120,7 +121,8 @@ func killPrograms(ctx context.Context, set *members.Set) error {
 	})
 }
 
-// killGroup kills the processes of a control group, but for those of one session. systemd gives each command a session.
+// killGroup kills the processes of a control group, except for the process spared and its session. systemd runs each
+// command in a session of its own.
 func killGroup(group string, spared int) {
 	all, _ := filepath.Glob("/proc/[0-9]*") // The pattern is valid.
 	for _, dir := range all {

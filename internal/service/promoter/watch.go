@@ -18,6 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file monitors a running service, and gives the main loop a rules.Condition that says whether it works. It
+// watches the file systems, the command of --check, and the vital units, which are those without which the service does
+// not work.
+
 // watchPeriod is how often the units are polled while they change, and the file systems always. No event reports that a
 // file system has shut down, or has become read-only after an error.
 const watchPeriod = time.Second
@@ -160,7 +164,7 @@ type vitalUnit struct {
 	members.Member
 	state     systemd.State
 	wasActive bool
-	isJob     bool // It is of a type that may end when its work is done, and has done so.
+	isJob     bool // The service has exited by itself, and is of a type that may do so when its work is done.
 	restarts  rules.Restarts
 }
 
@@ -231,7 +235,8 @@ func evaluateUnits(ctx context.Context, vital []*vitalUnit) (c rules.Condition) 
 	return c
 }
 
-// isAllOver reports whether u is wanted by a named target of which nothing runs any more.
+// isAllOver reports whether u and all other vital units that belong to the same named unit have ended. Targets do not
+// count, and the result is false for a unit that starts on demand.
 func isAllOver(vital []*vitalUnit, u *vitalUnit) bool {
 	isAlive := func(other *vitalUnit) bool {
 		isTarget := filepath.Ext(other.Name) == ".target"

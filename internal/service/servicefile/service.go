@@ -94,7 +94,8 @@ var (
 // systemDirs would take the node down if a volume were mounted on them.
 var systemDirs = []string{"/", "/bin", "/boot", "/dev", "/etc", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr", "/var", "/var/lib", folders.VarLib, "/etc/urbd.d"}
 
-// Check refuses what cannot be written into systemd's files, or cannot work.
+// Check validates the definition: it refuses what cannot be written into systemd's files, or cannot work. It does not
+// run CheckCommand.
 func (s *Service) Check() error {
 	switch {
 	case s.Mode != Run && s.Mode != Paused && s.Mode != Stopped:

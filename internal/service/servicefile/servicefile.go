@@ -43,14 +43,15 @@ func Resources() (names []string) {
 	return names
 }
 
-// serviceFile is private, because the check may hold a password.
+// serviceFile is readable only by root, because the command of --check may hold a password.
 var serviceFile = stored.Kind{IsIndented: true, IsPrivate: true,
 	Next: "Repeat 'urbdadm service' with all its options. If you have edited the file on purpose, correct it and remove its key \"checksum\""}
 
-// checkMark ends the mode in the file that release 0.5 has stored for a service with a check.
+// checkMark is a suffix that release 0.5 appended to the stored mode, as in "run-with-check", if the service had a
+// --check command.
 const checkMark = "-with-check"
 
-// Read returns the service of a resource, or nil if it has none.
+// Read returns the service of a resource, or nil if it has none. It validates the file with Service.Check.
 func Read(resource string) (*Service, error) {
 	s, err := read[Service](serviceFile, Path(resource))
 	if s != nil {

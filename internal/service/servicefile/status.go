@@ -14,6 +14,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file has the two files in /run through which the commands and a promoter, the failover manager of a resource on
+// one node, communicate. The promoter publishes a Status, and a command writes a Move to steer the service.
+
 // Now returns the time since the boot, by CLOCK_BOOTTIME. The daemon and all files in RunDir use this clock.
 func Now() time.Duration {
 	var now unix.Timespec

@@ -14,6 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file unmounts a file system in every mount namespace. Containers and sandboxed units have their own copies of a
+// mount, and each copy keeps the device open after the original has been unmounted.
+
 // unmountEverywhere takes the file system out of all mount namespaces.
 func (f *FileSystem) unmountEverywhere() error {
 	var failed error

@@ -11,6 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file searches /proc for holders and kills them. A holder is a process whose open file, mapping, working
+// directory, root or bound socket is on one of the devices that are to be freed.
+
 // A scope is the set of devices and mounts whose use makes a process a holder.
 type scope struct {
 	devices map[uint64]bool // The numbers of block devices, and of file systems.

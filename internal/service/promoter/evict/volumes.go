@@ -10,6 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file handles the holders of whole volumes, mounted or not: processes that use the block devices or anything
+// stacked on them, and NBD clients. It works in two steps. Inspect identifies the devices and clients while they still
+// exist, and Kill may run after a forced demotion has removed them.
+
 // Volumes says by which paths the volumes of a resource are reached.
 type Volumes struct {
 	Devices []string

@@ -49,6 +49,7 @@ type Member struct {
 	IsVital    bool // The service does not work if it has failed.
 	IsOnDemand bool // A socket, timer or path starts it when it is needed.
 
+	// The unit is named, wanted by a member target, or tied to a core member. Other members are helpers.
 	isCore bool
 	parent string // The member through which it was found.
 }
@@ -185,8 +186,8 @@ func (s *search) walk() {
 	}
 }
 
-// unloadedTies returns units that are tied to u, and that u may not know of. systemd forgets a unit that is neither
-// enabled nor active, and its ties with it.
+// unloadedTies returns the units that trigger u or stop with it, and that u's properties may not list. systemd unloads
+// a unit that is neither enabled nor active, and forgets its dependencies with it.
 func (s *search) unloadedTies(u *Unit) (names []string) {
 	stem := strings.TrimSuffix(u.Name, path.Ext(u.Name))
 	candidates := slices.Clone(s.Earlier)

@@ -6,6 +6,10 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
+// This file decides when a Primary adds, renews, announces and drops the service's floating IP addresses. Their
+// lifetime in the kernel is derived from the Primary's last lease, which is a majority's confirmation that no other
+// node will be promoted within leaseTime.
+
 // The package comment explains these times.
 const (
 	leaseTime   = 900 * time.Millisecond

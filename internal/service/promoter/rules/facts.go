@@ -34,10 +34,11 @@ const (
 type Resource struct {
 	IsPrimary  bool
 	IsReplaced bool // This node is still Primary, and another one has been promoted since.
-	HasRival   bool // Another node has been Primary at the same time, and no record says which of them is valid.
+	HasRival   bool // Another node has been Primary at the same time, and no majority has decided between the two.
 	HasQuorum  bool
-	// ConfirmedAt is a time at or before the last lease request that a majority has confirmed for all volumes, or 0.
-	// For a Primary that needs no lease, because no promoter would replace it, it is the time of the query.
+	// ConfirmedAt is a time at or before the last lease request that a majority has confirmed for all volumes, or 0. A
+	// lease guarantees that no other node is promoted for leaseTime. For a Primary that needs no lease, because no
+	// promoter would replace it, ConfirmedAt is the time of the query.
 	ConfirmedAt time.Duration
 
 	IsFit      bool // The service may begin here: no other node may have it, and this node is a candidate.
@@ -71,7 +72,7 @@ const (
 // A Decision is what the promoter has to do now.
 type Decision struct {
 	Begin  Job
-	Cancel bool // The job that is under way is of no use any more. Done still has to be called for it.
+	Cancel bool // Cancel the job that is under way. Done still has to be called for it.
 	Kill   bool // Kill the programs of the service, beside the job that stops its units.
 	Force  bool // Demote by force, beside the job. That fails the I/O for which the job may be waiting.
 	Evict  bool // Kill every holder of a volume, even outside the units. Always set with Force.

@@ -17,13 +17,15 @@ const maxFailovers = 3
 
 // failureState counts the failures since there was last a reason to expect another node to do better.
 type failureState struct {
-	count        int
+	count int
+	// The last value of Resource.FitPeers. A rise resets count.
 	fitPeers     int
 	retryAt      time.Duration // When the failed service is retried on this node, or 0.
 	failed       Condition     // What has made the running service fail, until the failure has been handled.
 	isRestart    bool          // The stop that is under way is followed by a start on this node.
 	healthySince time.Duration // Since when the service has run without any sign of trouble.
-	knowsPeers   bool
+	// fitPeers has been set.
+	knowsPeers bool
 }
 
 // FailsEverywhere reports whether the service stays on this node although it has failed here.

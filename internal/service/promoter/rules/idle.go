@@ -5,16 +5,21 @@ import (
 	"time"
 )
 
-// This file decides how long a promoter may idle. An idle promoter takes a step only when one of its Facts has changed.
-// It idles only while no rule is waiting for a timer, so a start, a stop or a failover never depends on an event alone.
+// This file decides how long a promoter may sleep between two steps. Normally it polls several times a second. It may
+// idle only while the service runs well, here or on a peer, or while this node is told not to start it. An event that
+// changes one of its Facts ends the sleep. A rule that waits for a timeout always keeps the promoter polling.
+//
+// A Primary never sleeps for long, because each step renews its lease: a majority's confirmation that no other node
+// will be promoted for leaseTime. The lifetime of the service's floating IP addresses is derived from that lease.
 
 const (
 	// Forever is the idle time of a promoter that has nothing to do until a fact changes.
 	Forever = time.Duration(math.MaxInt64)
 
-	// maxIdle is the interval at which a Primary without addresses asks its majority for a lease. It counts against
-	// confirmTimeout. It has to be well below the ten seconds after which the peers stop monitoring a Primary that has
-	// asked for no lease, or a failover would have to wait for ping-int.
+	// maxIdle is the interval at which a Primary without floating addresses asks for a lease. The sleep uses up part of
+	// confirmTimeout, after which an unconfirmed Primary stops the service. The peers monitor a Primary closely only
+	// for ten seconds after its last lease request, so maxIdle has to be well below that, or a failover would have to
+	// wait for ping-int.
 	maxIdle = 5 * time.Second
 	// renewalPause is a little more than the age at which the daemon asks for a new lease.
 	renewalPause = 550 * time.Millisecond
@@ -31,7 +36,8 @@ func (m *Machine) idleTime(f *Facts, lastStep time.Duration) time.Duration {
 	case !m.runsWell(f):
 		return 0
 	case f.HasAddresses:
-		if m.address.expires < r.ConfirmedAt+addressTTL.Truncate(time.Second) { // The addresses do not have their full lifetime from the last lease yet.
+		// The addresses still have to be renewed to the full lifetime that the last lease allows.
+		if m.address.expires < r.ConfirmedAt+addressTTL.Truncate(time.Second) {
 			return 0
 		}
 		return max(r.ConfirmedAt+renewalPause-f.Now, 0)
@@ -46,20 +52,21 @@ func (m *Machine) idleInStandby(f *Facts) time.Duration {
 	switch {
 	case !runsElsewhere && f.Intent != Leave && f.Intent != Freeze:
 		return 0
-	case m.Failures > 0: // They are forgotten after stableElsewhere.
+	case m.Failures > 0: // The failures have to be forgotten after stableElsewhere.
 		return maxIdle
 	}
 	return Forever
 }
 
+// runsWell reports whether the service runs here without any trouble, on the only Primary.
 func (m *Machine) runsWell(f *Facts) bool {
 	r := f.Resource
 	isOnlyPrimary := r.IsPrimary && r.HasQuorum && !r.IsReplaced && !r.HasRival && r.Primary == ""
 	return m.Phase == Running && isOnlyPrimary && f.Condition == (Condition{}) && !m.AwaitsRetry()
 }
 
-// endIdle updates the times that the steps skipped while idle would have updated, and returns when the last of those
-// steps would have run.
+// endIdle catches up on the timestamps that polling would have advanced during the sleep. Its result is the time up to
+// which the sleep was planned, and so counts as monitored. Any time beyond that means that the promoter was stalled.
 func (m *Machine) endIdle(f *Facts) (watchedUntil time.Duration) {
 	watchedUntil = m.lastStep + min(m.idle, f.Now-m.lastStep)
 	if m.idle == 0 {

@@ -5,6 +5,10 @@ import (
 	"time"
 )
 
+// This file has the Machine, and the rules for starting, running and stopping the service. standby.go decides when a
+// node tries to become Primary, and failure.go what follows a failure. All times count from the boot. A lease is a
+// majority's confirmation that this node is still the Primary, and a holder is a process that uses a volume.
+
 // Phase is how far the service has got on this node.
 type Phase uint8
 
@@ -63,11 +67,12 @@ type Machine struct {
 	forceAt   time.Duration // No forced demotion is asked for before then.
 	isEvicted bool          // The holders have been killed since this node was last seen as Primary.
 
-	lastStep    time.Duration
-	idle        time.Duration // The idle time that the last step has allowed.
-	since       time.Duration // When the start, the run or the stop began.
-	upSince     time.Duration // Since then the daemon has shown the resource, or 0.
-	quorumAt    time.Duration // When the daemon last showed quorum, or showed nothing.
+	lastStep time.Duration
+	idle     time.Duration // The idle time that the last step has allowed.
+	since    time.Duration // When the start, the run or the stop began.
+	upSince  time.Duration // Since then the daemon has shown the resource, or 0.
+	quorumAt time.Duration // When the daemon last showed quorum, or showed nothing.
+	// When a majority last confirmed the lease, or when the wait for that began.
 	confirmedAt time.Duration
 
 	standby      standby
@@ -117,7 +122,7 @@ func (m *Machine) Step(f *Facts) (d Decision) {
 func (m *Machine) observe(f *Facts) {
 	r := f.Resource
 	hasStoodStill := f.Now-m.endIdle(f) > AddressWait
-	// Since the last step, another node may have been Primary for long enough to take the addresses.
+	// After a long gap between two steps, another node may have been Primary for long enough to take the addresses.
 	if f.Now-m.lastStep > AddressWait || r != nil && (!r.IsPrimary || r.IsReplaced) {
 		m.address.freeAt = 0
 	}
@@ -138,7 +143,7 @@ func (m *Machine) observe(f *Facts) {
 	if r != nil {
 		m.confirmedAt = max(m.confirmedAt, r.ConfirmedAt)
 	}
-	if m.Phase == Standby || hasStoodStill { // Nobody has asked for a confirmation.
+	if m.Phase == Standby || hasStoodStill { // No lease was requested, so confirmTimeout starts again.
 		m.confirmedAt = f.Now
 	}
 	m.lastStep = f.Now

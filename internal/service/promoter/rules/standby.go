@@ -2,7 +2,9 @@ package rules
 
 import "time"
 
-// This file decides when a node that does not run the service tries to become Primary.
+// This file decides when a node that does not run the service tries to become Primary. The promoters do not negotiate.
+// A node waits longer if it has a higher node-id, has no good disk, or has seen the service fail here, so that the most
+// suitable node usually tries first.
 
 const (
 	rankPause     = 250 * time.Millisecond // Keeps two equal nodes from asking for the same votes at once.
