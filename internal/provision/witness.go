@@ -18,8 +18,10 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file has what init, apply and destroy share about a witness. A witness has no file and no agent. The servers tell it of
-// the resource when they connect, so all steps are theirs.
+// This file has what init, apply and destroy share about a witness, the small service that gives two servers a third
+// vote. A witness has no configuration file and no agent. The servers tell it of the resource when they connect, so all
+// steps run on the servers. The administrator gives the witness's token, and each server gets a key that is derived
+// from it.
 
 // WitnessSpec is what the option --witness asks for.
 type WitnessSpec struct {

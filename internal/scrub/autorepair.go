@@ -12,8 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file repairs the blocks that need no administrator's decision, whether a scrub or a read has found them. It
-// saves and counts the corrupt copies.
+// This file repairs the blocks that need no administrator's decision, whether a scrub or a read has found them. Those
+// are the blocks that are not disputed: their readable copies agree, or a checksum shows which copy is right. The
+// corrupt copies are saved to a file and counted.
 
 // autoRepairs is a manager's state for such repairs.
 type autoRepairs struct {
@@ -34,7 +35,8 @@ func newAutoRepairs() autoRepairs {
 // repairCounts counts repaired blocks.
 type repairCounts struct {
 	blocks, corrupt uint64
-	corruptOn       uint32
+	// A bit for each node that had a corrupt copy.
+	corruptOn uint32
 }
 
 func (t *repairCounts) add(b repair.Block) {
@@ -52,6 +54,7 @@ func (m *autoRepairs) takeCounts() (t repairCounts) {
 	return t
 }
 
+// take locks a channel of capacity one, unless ctx ends first.
 func take(ctx context.Context, turn chan struct{}) error {
 	select {
 	case turn <- struct{}{}:

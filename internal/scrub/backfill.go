@@ -14,8 +14,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file backfills the checksums that a disk lacks after a crash or a partial write of a block. The disk knows which
-// pages those are, and asks the other copies itself. So the backfiller stores nothing, and only chooses the time.
+// This file backfills, which means recomputes, the checksums that a disk lacks after a crash or a partial write of a
+// block. A page is the part of a volume whose checksums are stored together, and a region is a group of pages. Each
+// round surveys the disk for pages that lack checksums, and has the disk fill them. The disk itself compares with the
+// other nodes' copies, so the backfiller stores nothing and only chooses the time.
 
 const (
 	// backfillAfter leaves the disks to a failover, and to the services that start after it.
@@ -43,7 +45,7 @@ type Checksums struct {
 // all crashed together.
 type BackfillLock chan struct{}
 
-// NewBackfillLock returns the Turn of a daemon.
+// NewBackfillLock returns the lock that all resources of a daemon share.
 func NewBackfillLock() BackfillLock { return make(BackfillLock, 1) }
 
 // backfillState is what the backfillers of a manager share.
@@ -56,6 +58,7 @@ type backfillState struct {
 
 // conditions has all that decides whether a page can be backfilled or repaired.
 type conditions struct {
+	// The nodes with UpToDate disks, and the Primaries, as bit sets.
 	good, primaries uint32
 	bytes           uint64
 	canAsk          bool // Another good disk is in reach, and its node answers questions about checksums.
@@ -82,7 +85,7 @@ type backfiller struct {
 	volume    uint32
 	checksums Checksums
 	cancel    context.CancelFunc
-	due       chan struct{} // The disk lacks something new, or the chance has changed.
+	due       chan struct{} // Signals that more checksums are missing, or that the conditions have changed.
 	latest    conditions    // Manager.mu guards it.
 
 	// These belong to the backfiller's goroutine.
@@ -91,7 +94,7 @@ type backfiller struct {
 	compared   pageSet         // The pages that were compared since then.
 	suspects   map[uint64]bool // The pages that have yet to be compared.
 	retryAt    time.Time
-	retries    int       // The number of retries since the chance last changed. It sets the delay before retryAt.
+	retries    int       // The retries since the conditions last changed. They set the delay before retryAt.
 	workedAt   time.Time // When the last round began that had a page to backfill.
 }
 
@@ -212,7 +215,7 @@ func (s *backfiller) survey(ctx context.Context) (pages []uint64, _ error) {
 // round tries each page that is due once, and reports whether anything is left.
 func (s *backfiller) round(ctx context.Context) (isLeft bool, _ error) {
 	select {
-	case <-s.due: // The survey sees what that was for.
+	case <-s.due: // The survey below covers the pending signal.
 	default:
 	}
 	begun := time.Now()
@@ -234,7 +237,7 @@ func (s *backfiller) round(ctx context.Context) (isLeft bool, _ error) {
 			err = s.compare(ctx, at)
 		}
 	}
-	if err == nil { // A write during the round may have gone untold.
+	if err == nil { // A write during the round may have left a new gap without a signal.
 		pages, err = s.survey(ctx)
 	}
 	return err != nil || len(pages)+len(s.suspects) > 0, err
@@ -264,7 +267,8 @@ func (s *backfiller) backfill(ctx context.Context, at uint64) error {
 	if result.Lacks {
 		s.tried.add(at)
 	}
-	// An error that leaves nothing lacking comes only once: the disk has taken a peer's checksum, which its block fails.
+	// An error after which nothing lacks is reported only once: the disk has adopted a peer's checksum, and its own
+	// block fails that checksum.
 	if (result.IsDisputed || result.Errno != 0) && at < s.conditions.bytes && (!s.compared.has(at) || !result.Lacks) {
 		s.suspects[at] = true
 		if err == nil {

@@ -14,8 +14,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the one-off job --bring-back, which restores one block that a resync has saved. The target of that
-// resync has the file, and only the Primary can write, so the Primary may have to fetch the two copies in notes.
+// This file implements "urbdadm scrub --bring-back". The resync after a crash saves the blocks that it overwrites
+// (package rescued), and this job writes one of them back. The resync's target has the file, but only the Primary can
+// write. So the Primary may have to fetch the source's copy and the saved copy in notes, the messages between the
+// nodes' scrub managers.
 
 const (
 	pieceBytes   = 2048 // So many fit into a note.
@@ -40,7 +42,8 @@ type Piece struct {
 	WhyNot string     `json:"why-not,omitempty"`
 }
 
-// bringBack writes one of the two copies, if all disks have the other. Repaired is 1 then, and otherwise Left.
+// bringBack writes one of the two copies, provided that all disks still have the other. It sets Repaired to 1 if it has
+// written, and otherwise Left.
 func (j *job) bringBack(ctx context.Context) error {
 	j.s.Repaired, j.s.Left = 0, 0
 	o := j.s.Options.BringBack

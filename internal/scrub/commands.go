@@ -9,7 +9,9 @@ import (
 	"github.com/urbd/urbd/control"
 )
 
-// This file has the commands of an administrator. They only change the record.
+// This file handles an administrator's commands to start and stop a scrub or a one-off job, such as --undo. They only
+// change the record, the control.Scrubs that the nodes exchange. The responsible node then sees the change, and starts
+// or ends the job.
 
 // Begin starts a scrub or a one-off job. It resumes an unfinished scrub with the same options, unless anew is set. It
 // changes nothing if such a scrub is running already.

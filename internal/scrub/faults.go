@@ -15,7 +15,8 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file counts the faults of this node's disks. The counts are stored, because a reboot makes no disk better.
+// This file counts the corrupt and unreadable blocks of this node's disks. The counts are stored, because a reboot
+// makes no disk better. Each count carries the disk's stamp, an ID of its meta data, so a replaced disk starts at zero.
 
 // Faults are those of one disk, since its meta data were made.
 type Faults struct {

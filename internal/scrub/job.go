@@ -15,7 +15,10 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file runs a scrub from its position to its end, and waits while something keeps it from going on.
+// This file runs a scrub from its position to its end, and waits while an obstacle, such as a missing disk, keeps it
+// from going on. The first pass compares all copies, and repairs what needs no decision. With --repair or --keep, a
+// second pass returns to the blocks that were left, and overwrites the losing copies after saving them. A one-off job,
+// such as --undo, uses the same type.
 
 const (
 	// manyBlocks is how many blocks may differ before a repair asks for confirmation. Silent corruption hits single
@@ -32,7 +35,8 @@ var errManyDiffer = fmt.Errorf("more than %d blocks differ", manyBlocks)
 
 // job is a scrub or a one-off job while this node runs it.
 type job struct {
-	k        *Manager
+	k *Manager
+	// The scrub as it was when the job began.
 	begunAs  *control.Scrub
 	mayWrite bool // This node is the only Primary. The manager begins another job when that changes.
 	pacer    *pacer
@@ -193,7 +197,8 @@ func (j *job) wantsSecondPass() bool {
 	return overwrites(j.s.Options) && j.s.HadPrimary && !j.s.IsRepairing && j.s.Left > 0
 }
 
-// checkMany also watches the second pass, which may come weeks after the first.
+// checkMany returns errManyDiffer if so many blocks differ that the administrator has to confirm the repair. It also
+// counts the second pass, which may come weeks after the first.
 func (j *job) checkMany() error {
 	if !j.s.Options.Many && (j.wantsSecondPass() && j.s.Differing > j.k.many || j.s.Repaired > j.k.many) {
 		return errManyDiffer

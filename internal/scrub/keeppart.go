@@ -11,8 +11,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the one-off job that lets the copy of one node win in a range. Where no good disk can read a block,
-// that may be the copy on an Inconsistent disk. No comparison reads such a disk, so its node sends the block in notes.
+// This file implements "urbdadm scrub --keep NODE --offset", which lets one node's copy win in a range. Where no
+// UpToDate disk can read a block, the named node may have an Inconsistent disk. No comparison reads such a disk, so
+// that node sends the block in notes, the messages between the scrub managers.
 
 // checkKeepPart refuses a range or a node that cannot be meant.
 func checkKeepPart(view *View, part control.ScrubKeepPart, primary uint8) error {

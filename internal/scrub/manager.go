@@ -15,7 +15,10 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file keeps the record of one resource on one node, tells it to the peers, and starts and ends jobs.
+// This file has the Manager of one resource's scrubs on one node. The record (control.Scrubs) has the latest scrub, the
+// last complete one, and the last one-off job, such as --undo. The managers send each other the record in notes, and
+// each stores it in a file. Each step merges the news, and starts or ends this node's job to match the record. A stamp
+// identifies a disk, so that a stored record applies only to the same data.
 
 // storeEvery is how often mere progress is written to the file.
 const storeEvery = 10 * time.Second
@@ -39,13 +42,14 @@ type Manager struct {
 	storedAt time.Time
 	storedAs fileRecord
 
-	mu       sync.Mutex // It is held only for moments, because an engine's thread takes it.
-	view     View
+	mu   sync.Mutex // It is held only for moments, because an engine's thread takes it.
+	view View
+	// The record that counts now.
 	known    control.Scrubs
 	stamps   gossip.Stamps            // The disks that known belongs to.
 	shelved  fileRecord               // A record that counts again when one of its disks is attached.
 	isLoaded bool                     // The file has been read.
-	early    map[uint8]*control.Scrub // The complete scrub that a peer has sent, while it is ahead of the latest one.
+	early    map[uint8]*control.Scrub // A peer's complete scrub that has arrived before the latest scrub that it belongs to.
 }
 
 // NewManager returns a manager that does nothing until Run is called.
@@ -68,7 +72,8 @@ func (k *Manager) Take(from uint8, n Note) {
 	k.mu.Lock()
 	n.Scrubs = withoutInvalid(n.Scrubs)
 	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, OneOff: n.OneOff})
-	// A complete scrub comes in a note of its own, and waits until a latest one is known that is not older.
+	// A complete scrub comes in a note of its own. It waits in early until this node knows a latest scrub that is not
+	// older.
 	theirs := control.Scrubs{Complete: cmp.Or(n.Complete, k.early[from]), Latest: k.known.Latest}
 	delete(k.early, from)
 	if isStray(theirs.Complete, theirs.Latest) {
@@ -89,6 +94,7 @@ func (k *Manager) Scrubs() control.Scrubs {
 	return k.shown(&k.view)
 }
 
+// shown returns the record as Scrubs reports it. The caller holds k.mu.
 func (k *Manager) shown(view *View) control.Scrubs {
 	all := k.known
 	if view.Connected == 0 && len(view.stamps()) == 0 {
@@ -142,8 +148,8 @@ func (k *Manager) shelve(record fileRecord) {
 	merge(&k.shelved.Scrubs, record.Scrubs)
 }
 
-// followData applies the rule "the record follows the data". A node without a disk must not carry its record over to
-// new data of the same name.
+// followData shelves the record while this node has neither a disk nor a peer, and takes it back when one of its disks
+// is attached. A node must not carry its record over to new data of the same name.
 func (k *Manager) followData(view View) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -184,7 +190,7 @@ func (k *Manager) storeRecord(isLast bool) {
 	k.Store(record, record.Latest != nil)
 }
 
-// notesFor returns what a peer lacks. The caller holds k.mu.
+// notesFor returns the notes that a peer still needs. has is what that peer is known to have. The caller holds k.mu.
 func (k *Manager) notesFor(has *control.Scrubs, isHello bool, self uint8) (notes []Note) {
 	if since := k.known.Since; isHello || since != 0 && (has.Since == 0 || since < has.Since) {
 		has.Since = since

@@ -17,7 +17,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has two one-off jobs: --undo reverts a repair, and --give-up zeroes a lost block.
+// This file has two one-off jobs, which run on the Primary beside any scrub. --undo writes back the losers, the copies
+// that a repair has saved and overwritten. --give-up zeroes a lost block, which no UpToDate disk can read.
 
 // retryInterrupted calls f, with exponential backoff, until it returns anything but repair.ErrInterrupted. It gives up
 // when the delay exceeds longestPause, because an administrator's command is waiting for the result.

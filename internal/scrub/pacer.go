@@ -12,7 +12,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file says when the next comparison may begin: it keeps the rate that the options set, and gives way to applications.
+// This file decides when the next comparison, one read of the same range on all disks, may begin. The pacer keeps the
+// rate that the options set, and asks the throttle of throttle.go how many comparisons the applications can bear.
 
 const (
 	// sampleEvery is how often the latencies are fetched from the engine at most.
@@ -44,7 +45,7 @@ type pacer struct {
 // waiter is a comparison that has not begun.
 type waiter struct {
 	sector unit.Sector
-	due    chan struct{} // It is the first one, and may be able to begin.
+	due    chan struct{} // Signals that this waiter is now the first, and may be able to begin.
 }
 
 func (p *pacer) takeRates(view *View) {
@@ -106,6 +107,7 @@ func (p *pacer) wakeFirst() {
 	}
 }
 
+// admit reports whether a comparison may begin now, and if so charges it to the rate.
 func (p *pacer) admit(now time.Time, volume, bytes uint32) bool {
 	if now.Before(p.dueAt) || p.running >= p.throttle.allowed(now) {
 		return false

@@ -9,7 +9,9 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
-// This file merges records of scrubs. A *control.Scrub in a record is never changed, but replaced.
+// This file merges records. A record (control.Scrubs) has three slots: the latest scrub, the last complete one, and the
+// last one-off job. The nodes exchange their records in notes, and in each slot the newer version wins. A
+// *control.Scrub in a record is never changed, only replaced.
 
 // Note is the message that a manager sends to a peer. It has at most one scrub.
 type Note struct {
@@ -46,8 +48,10 @@ func slotOf(o control.ScrubOptions) slot {
 	return slotLatest
 }
 
+// overwrites reports whether the options allow readable copies to be overwritten.
 func overwrites(o control.ScrubOptions) bool { return o.Repair || o.Keep != nil }
 
+// isNewer reports whether a is a later scrub than b, or a later version of the same scrub. Either may be nil.
 func isNewer(a, b *control.Scrub) bool {
 	return a != nil && (b == nil || cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Order, b.Order), cmp.Compare(a.Takeovers, b.Takeovers),
 		cmp.Compare(a.Node, b.Node), cmp.Compare(a.Step, b.Step)) > 0)

@@ -14,7 +14,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file takes a pass through one volume. Several extents are compared at once, and settled one after the other.
+// This file makes one pass through a volume. Several extents of 4 MiB are compared at once, and then settled in order,
+// which means that their differing blocks are repaired or listed. Holes are skipped. A comparison also backfills: where
+// all copies agree, the disks compute the checksums that they lack.
 
 // extentsAhead is how many extents are compared at once. The pacer says how many of them may read.
 const extentsAhead = 2 * maxComparisons

@@ -64,7 +64,8 @@ type throttle struct {
 	measured   float64   // The undisturbed requests since then.
 
 	extra int // How many comparisons beyond the first may run at a time.
-	good  int
+	// The samples that have gone well, counted toward growEvery.
+	good int
 }
 
 // allowed returns how many comparisons may run at a time.
@@ -78,7 +79,8 @@ func (c *throttle) allowed(now time.Time) int {
 	return 1 + c.extra
 }
 
-// observe takes the requests that were answered within the last stretch of time.
+// observe takes the requests that were answered in the last period, whose length is took. isDisturbed means that a
+// comparison may have delayed them.
 func (c *throttle) observe(answered Latencies, isDisturbed bool, now time.Time, took time.Duration) {
 	var all, cost float64
 	for kind := range answered {
@@ -119,7 +121,7 @@ func (c *throttle) observe(answered Latencies, isDisturbed bool, now time.Time, 
 	}
 }
 
-// above counts the requests in the buckets behind one.
+// above counts the requests in all buckets after the given one. With -1 it counts all.
 func (h *Histogram) above(bucket int) (all float64) {
 	for _, n := range h.Counts[bucket+1:] {
 		all += float64(n)

@@ -10,8 +10,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file verifies what was read against the checksums of the view's instant. A block that fails is fetched through
-// the daemon, whose own read decides whether the disk has a bad sector. The view stays usable.
+// This file verifies what a view has read against the checksums that the blocks had at the view's instant, the moment
+// of the snapshot. A block that fails is fetched through the daemon, whose own read decides whether the disk has a bad
+// sector. The view stays usable.
 
 // These errors say that a block has failed its checksum, and that the view could not get the right content.
 var (

@@ -13,7 +13,9 @@ import (
 	"github.com/urbd/urbd/replication/disk"
 )
 
-// This file reads the lower disk, which may fail or hang. The daemon hears of both.
+// This file reads a volume's lower disk for a view, through a descriptor that the daemon has passed to this process.
+// Each system call runs under a timeout, because the disk may hang. A failed or hung read is reported to the daemon,
+// which repairs the block or gives the disk up.
 
 // These errors say that the disk could not read a block.
 var (

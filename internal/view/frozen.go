@@ -13,6 +13,11 @@ import (
 	"github.com/urbd/urbd/internal/view/protocol"
 )
 
+// This file is the connection between a view, a copy-on-write snapshot, and the daemon. The daemon sends each block's
+// old content before the first overwrite, and a goroutine stores it in the scratch file. After reading the disk, a
+// reader sends a Sync. When its answer has arrived, every block that was overwritten up to then is in the scratch file.
+// The "instant" is the moment of the snapshot.
+
 // frozen is a View and its connection to the daemon.
 type frozen struct {
 	resource  string

@@ -12,6 +12,10 @@ import (
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
+// This file has a view's scratch files, which keep the old content of the blocks that were overwritten after the
+// snapshot. A reader lays these kept blocks over what it has read from the disk. The files have no names, and room
+// limits their size.
+
 // segmentSize is the part of a volume that one scratch file stands for. A file of ext4 ends at 16 TiB.
 const segmentSize = 1 << 40
 
@@ -46,7 +50,7 @@ func (s *scratch) keep(offset int64, data []byte) error {
 	return nil
 }
 
-// keepZeroes says that a range of the scratch file counts from now on, whether it was written or not.
+// keepZeroes marks a range as kept. Whatever was not written to the scratch file there reads as zeroes.
 func (s *scratch) keepZeroes(offset, length int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,7 +7,9 @@ import (
 	"github.com/urbd/urbd/internal/view/protocol"
 )
 
-// This file has what only a backup does with a view.
+// This file has the two operations that only a backup needs from a view, the temporary snapshot of a resource: Thaw,
+// and Gather for scattered reads. The "instant" is the moment of the snapshot, and a follower is a backup destination
+// for which the daemon tracks changed blocks.
 
 // A Source is a View of a running resource.
 type Source interface {
@@ -102,8 +104,8 @@ func scattered(ranges []Range, gap int64) int {
 	return len(ranges)
 }
 
-// gatherRow reads as many of some scattered ranges as fit into a time slice, and returns their number. They share the
-// second step of a read, because a round trip to the daemon takes longer than a read of a fast disk.
+// gatherRow reads as many of some scattered ranges as fit into a time slice, and returns their number. They share one
+// Sync with the daemon, because that round trip takes longer than a read of a fast disk.
 func (v *volume) gatherRow(p []byte, ranges []Range) (count int, _ error) {
 	err := v.throttled(ranges[0].Offset, func() (_ int, err error) {
 		count, err = v.readRow(p, ranges)

@@ -9,6 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file slows a backup's reads down while applications use the resource's disks. The daemon reports how busy the
+// disks are with each answer to a Sync. The reader works in time slices, and pauses after each in proportion to that
+// load.
+
 const (
 	// A throttled reader works for one timeSlice, and then pauses.
 	timeSlice = 10 * time.Millisecond
@@ -33,6 +37,7 @@ const (
 // that an application waits behind no more than one. The reader also pauses in proportion to how busy the disks are.
 // Time that it spends waiting for a slow link is not charged.
 type throttle struct {
+	// This and isUrgent are as in Options.
 	keepsUp  bool
 	isUrgent bool
 	cpuTime  func() time.Duration // It returns what the process has used so far.

@@ -14,6 +14,10 @@ import (
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
+// This file reads one volume of a view, a copy-on-write snapshot. A read has three steps: read the live disk, wait
+// until the daemon has sent the old content of all blocks that were overwritten meanwhile, and lay those old blocks
+// from the scratch file over the result. The "instant" is the moment of the snapshot.
+
 // volume is a Volume of a frozen view.
 type volume struct {
 	view         *frozen

@@ -7,7 +7,8 @@ import (
 
 // This file copies an existing schedule to the nodes that "urbdadm apply" adds.
 
-// Spread copies the schedule that one of Hosts has to those hosts in staying that lack it. It asks for no confirmation.
+// Spread finds a schedule on any of j.Hosts, and copies it to each host in staying that has none. It asks for no
+// confirmation.
 func (j *Job) Spread(staying []string) error {
 	defer j.close()
 	for _, host := range j.Hosts {
@@ -16,7 +17,7 @@ func (j *Job) Spread(staying []string) error {
 		}
 	}
 	hasSchedule := func(n *node) bool { return n.Schedule != nil && n.Unreadable == "" }
-	all := append(j.senders(), j.nodes...) // A node with a disk knows its folder best.
+	all := append(j.senders(), j.nodes...) // Nodes with disks come first, because they send the backups and have the folder's ID.
 	i := slices.IndexFunc(all, hasSchedule)
 	if i < 0 {
 		if i = slices.IndexFunc(all, func(n *node) bool { return n.Unreadable != "" }); i >= 0 {
@@ -33,6 +34,8 @@ func (j *Job) Spread(staying []string) error {
 			j.Keys = n.Keys
 		}
 	}
+	// The nodes have separate folders if the path is local and their folder IDs differ. A new node with a disk then
+	// tries to create a folder of its own. If that fails, it gets the schedule as it is, below.
 	hasOwnFolders := isLocal(s) && slices.ContainsFunc(j.senders(), func(n *node) bool {
 		return hasSchedule(n) && n.Schedule.FolderID != "" && n.Schedule.FolderID != s.FolderID
 	})
@@ -44,7 +47,8 @@ func (j *Job) Spread(staying []string) error {
 			fmt.Fprintf(j.Out, "%s has got the repeated backup, and begins a folder %s of its own, as the other nodes have.\n", n.Host, s.Folder)
 			continue
 		}
-		// The node gets the schedule also if it lacks the folder's key, so that its health says so until that is repaired.
+		// IsCarried installs the schedule without touching the destination. That works even if the node cannot reach
+		// the destination yet, for example for lack of an ssh key, and its health then reports the problem.
 		if err := j.ask(n, request{Step: stepInstall, Schedule: s, IsCarried: true}); err != nil {
 			return fmt.Errorf("the repeated backup cannot be carried along: %w", err)
 		}

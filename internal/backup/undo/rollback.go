@@ -22,6 +22,10 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
+// This file implements "urbdadm rollback". The command stops the service, has the sender store the present data as a
+// snapshot, so that the rollback can be undone, and has the writer restore the chosen backup. The sender is the node
+// that stores backups, and the writer is the Primary. The command's side comes first, then the agent's.
+
 // rollback is the plan and the progress of one rollback.
 type rollback struct {
 	*Job
@@ -31,7 +35,7 @@ type rollback struct {
 	undo   string // The snapshot that gets the present data. It is empty without a sender.
 
 	isChosen bool // The writer has the backup open.
-	hasBegun bool // replaceData has been called, which tells what it has done to the data.
+	hasBegun bool // replaceData has been called. Its errors say what has happened to the data.
 }
 
 // Rollback gives the resource the data of a snapshot or another backup, after showing the plan.
@@ -143,7 +147,8 @@ func (r *rollback) show(word string) {
 	}
 }
 
-// replaceData is called while no service runs. The volumes are taken first, so that the snapshot has all that is overwritten.
+// replaceData is called while no service runs. The writer opens the volumes first, which keeps others from writing, so
+// the snapshot has all that is overwritten.
 func (r *rollback) replaceData() (err error) {
 	defer func() { err = errors.Join(err, r.leave()) }()
 	r.hasBegun = true

@@ -10,6 +10,9 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
+// This file implements "urbdadm snapshot". A snapshot is a backup that is pinned under a name. The command has the
+// Primaries flush their file systems, and then has one node, the sender, store the backup.
+
 // Snapshot keeps the present data under a name.
 func (j *Job) Snapshot(name string) error {
 	defer j.close()
@@ -82,8 +85,8 @@ func (j *Job) spreadDestination() {
 	}
 }
 
-// Spread copies the destination of the snapshots, with its keys, to those hosts in staying that have none. Any of Hosts
-// may have it.
+// Spread finds the snapshots' destination on any of j.Hosts, and copies it, with its credentials, to each host in
+// staying that has none.
 func (j *Job) Spread(staying []string) error {
 	defer j.close()
 	j.Progress = func(string, int64, int64) {}

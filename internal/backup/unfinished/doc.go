@@ -5,7 +5,7 @@
 //	                                  |                                 |
 //	                                  /var/lib/urbd/restore/NAME.json, on each node with a disk
 //
-// The record of a resource is a control.Restore, and the version with the highest Turn wins. These are the rules:
+// The record of a resource is a control.Restore, and the one with the highest Version wins. These are the rules:
 //
 //   - Record first. The command writes nothing before its own node and each connected peer have stored the beginning.
 //   - Catch up before ending. A node accepts a beginning from any peer at once. It accepts an end only if its own data cannot be partly restored, so a node that was cut off meanwhile has to resync first.

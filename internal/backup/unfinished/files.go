@@ -12,6 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file has the two stored forms of an unfinished restore: the daemon's file for a resource, and the command's file
+// for a restore to a plain file or disk. A stamp identifies the disk of a volume.
+
 // A record is the content of a resource's file.
 type record struct {
 	Stamps  gossip.Stamps   `json:"stamps"`
@@ -36,7 +39,7 @@ func StampOf(varLib, resource string, volume uint32) uint64 {
 	return file.Stamps[volume]
 }
 
-// A Path is an unfinished restore to a file or to a disk. Its Restore has no turn.
+// A Path is an unfinished restore to a file or to a disk. Its Restore has no Version.
 type Path struct {
 	Target  string          `json:"target"` // The whole path, without symbolic links.
 	Restore control.Restore `json:"restore"`

@@ -20,12 +20,18 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file is the daemon's Manager of a resource's restore record: a control.Restore that lists the volumes which a
+// restore has begun to overwrite and has not finished. It is unrelated to the record of package replication. The
+// managers of the nodes send each other the record in notes, and each stores it in a file. The record with the highest
+// Version wins, and "turn" in a name means that number. A stamp (gossip.Stamps) identifies a disk, so that a stored
+// record applies only to the disks for which it was written. The package comment has the rules.
+
 // Resource is what a Manager needs from the daemon.
 type Resource interface {
 	View() View
 	Send(ctx context.Context, node uint8, n Note) error
-	// Withhold pauses the resyncs of these volumes, and ends that pause for all others. With invalidates, their disks also
-	// become Inconsistent if a peer has a good one.
+	// Withhold pauses the resyncs of these volumes, and resumes those of all others. If invalidates is set, the disks
+	// of these volumes also become Inconsistent, provided that a peer has a good one.
 	Withhold(ctx context.Context, volumes []int, invalidates bool)
 }
 
@@ -41,8 +47,8 @@ type View struct {
 type Peer struct {
 	Node uint8
 	Name string
-	// Vouches means that this node cannot continue with older data than the peer has, so it may believe the peer that a
-	// restore has ended.
+	// Vouches is true if this node cannot go on with older data than the peer's. Only such a peer is believed when it
+	// says that a restore has ended, because our own copy may otherwise still be half restored.
 	Vouches       bool
 	IsUnsupported bool // The peer accepts no notes, like kernel DRBD.
 }
@@ -50,8 +56,10 @@ type Peer struct {
 // Note is the message that a manager sends to a peer.
 type Note struct {
 	Restore control.Restore `json:"restore"`
-	Heard   int64           `json:"heard,omitempty"`    // The turn of the receiver's last note. The sender has stored what follows from it.
-	IsHello bool            `json:"is-hello,omitempty"` // The sender has just met the receiver, and asks for a note.
+	// Heard acknowledges the receiver's last note: it is that note's Version, and the sender has stored the merged
+	// record.
+	Heard   int64 `json:"heard,omitempty"`
+	IsHello bool  `json:"is-hello,omitempty"` // The sender has just met the receiver, and asks for a note.
 	// StoreError says why the sender has failed to store Restore. Heard is 0 then.
 	StoreError string `json:"store-error,omitempty"`
 }
@@ -59,33 +67,38 @@ type Note struct {
 const (
 	// unknownTurn marks the record that stands in for an unreadable file. It is lower than any other turn.
 	unknownTurn = -1
-	// loadTimeout is how long a question waits for the file, whose file system may hang.
+	// loadTimeout is how long Current waits for the file to be read, because its file system may hang.
 	loadTimeout = 2 * time.Second
 	// storeTimeout is how long a write of the record may take before it counts as failed.
 	storeTimeout = 10 * time.Second
-	// admission is how long the command has to connect to the sockets. It ends the admission itself, unless it dies.
+	// admission is how long a volume's NBD socket accepts clients despite an unfinished restore, so that a repeated
+	// restore command can connect. The command ends that period itself, unless it dies.
 	admission = 10 * time.Second
 )
 
 // Manager stores the record of one resource on one node, and exchanges it with the peers.
 type Manager struct {
-	*gossip.Manager[Note, *Note] // A peer has the last note that it was sent.
+	*gossip.Manager[Note, *Note] // Remembers the last note sent to each peer.
 	res                          Resource
-	stores                       bool
-	log                          zerolog.Logger
-	loadedBy                     time.Time // No question waits for longer.
+	// The daemon has a folder for state files.
+	stores   bool
+	log      zerolog.Logger
+	loadedBy time.Time // Current waits for the file until then.
 
 	file record // What the file has. It belongs to load, and then to step.
 
-	mu          sync.Mutex // It is held only for moments, because an engine's thread takes it.
+	mu sync.Mutex // It is held only for moments, because an engine's thread takes it.
+	// The record that counts now.
 	known       control.Restore
 	stamps      gossip.Stamps // The disks to which known belongs.
 	shelved     *record       // A record for disks that are not attached. It counts again when one of them is.
-	storedTurn  int64         // That of the last version which Run has tried to store.
+	storedTurn  int64         // The Version that step last tried to store.
 	storeError  error
 	told        map[uint8]Note // The last note from each peer, in the present connection.
 	admitsUntil time.Time
-	isLate      bool // A peer's first note has told of the unfinished restore, so the command has not waited for this node.
+	// isLate means that this node has connected in the middle of a restore, so the command has not waited for it to
+	// store the record.
+	isLate bool
 }
 
 // NewManager returns a manager that does nothing until Run is called.
@@ -119,7 +132,8 @@ func (k *Manager) Take(from uint8, n Note) {
 	k.Wake()
 }
 
-// newer returns the version that counts. Of two with the same turn, that is the one which trusts fewer volumes.
+// newer returns the record with the higher Version. Of two with the same Version it returns the one that lists more
+// volumes as unfinished, which is the safer one.
 func newer(a, b control.Restore) control.Restore {
 	if cmp.Or(cmp.Compare(b.Version, a.Version), cmp.Compare(len(b.Volumes), len(a.Volumes)), cmp.Compare(b.Backup, a.Backup)) > 0 {
 		return b
@@ -127,13 +141,13 @@ func newer(a, b control.Restore) control.Restore {
 	return a
 }
 
-// isSameVersion compares all that newer goes by.
+// isSameVersion reports whether two records agree in all fields that newer compares.
 func isSameVersion(a, b control.Restore) bool {
 	return a.Version == b.Version && slices.Equal(a.Volumes, b.Volumes) && a.Backup == b.Backup
 }
 
-// Current returns the record of the data on these disks. A file system that hangs stops no volume, so after loadTimeout
-// the answer does without the file.
+// Current returns the record that applies to these disks. A hung file system must not stop a volume, so after
+// loadTimeout it answers without the file.
 func (k *Manager) Current(stamps gossip.Stamps) control.Restore {
 	select {
 	case <-k.Loaded():
@@ -185,7 +199,8 @@ func (k *Manager) Facts(view View) control.RestoreFacts {
 	return f
 }
 
-// Set makes next the version that follows the one whose turn it has.
+// Set replaces the record with next, and gives it a new Version. next.Version has to be that of the current record, so
+// that a concurrent change is detected.
 func (k *Manager) Set(view View, next control.Restore) error {
 	k.Current(view.Stamps)
 	defer k.Wake()
@@ -203,7 +218,7 @@ func (k *Manager) Set(view View, next control.Restore) error {
 	return nil
 }
 
-// Admit lets clients in although a restore is unfinished, or ends that.
+// Admit begins or ends the period in which the restore command may connect to the volumes. See admission.
 func (k *Manager) Admit(admits bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -235,7 +250,7 @@ func (k *Manager) load(read func(into any) error) {
 	k.shelved = new(k.file)
 }
 
-// step takes what the peers have told, stores it, and only then answers.
+// step merges the peers' notes, stores the result, and only then acknowledges the notes.
 func (k *Manager) step(ctx context.Context) {
 	select {
 	case <-k.Loaded():
@@ -243,7 +258,8 @@ func (k *Manager) step(ctx context.Context) {
 		return // Another step follows when the file has been read.
 	}
 	k.mu.Lock()
-	told := maps.Clone(k.told) // The view must not be older than a note that it lets in.
+	// The notes are copied before the view is taken, so that Peer.Vouches is never older than the note that it lets in.
+	told := maps.Clone(k.told)
 	k.mu.Unlock()
 	view := k.res.View()
 	known := k.merge(view, told)
@@ -266,7 +282,8 @@ func (k *Manager) step(ctx context.Context) {
 	}
 }
 
-// withhold applies the rule "no record, no good data".
+// withhold keeps a disk that may be half restored from counting as good while its record is not stored, because a crash
+// would lose that knowledge. This is the rule "no record, no good data".
 func (k *Manager) withhold(ctx context.Context, view View, known control.Restore, isStored bool) {
 	isNoted := func(volume int) bool {
 		return isStored || k.file.Stamps.Overlap(view.Stamps) && k.file.Restore.Has(volume)
@@ -277,7 +294,7 @@ func (k *Manager) withhold(ctx context.Context, view View, known control.Restore
 	k.res.Withhold(ctx, slices.DeleteFunc(slices.Clone(known.Volumes), isNoted), isLate && !view.IsPrimary)
 }
 
-// briefly returns the cause of a failed write. A note has no room for a path beside the longest record.
+// briefly returns the cause of a failed write, without the path, because a note has a size limit.
 func briefly(err error) string {
 	errno, isErrno := errors.AsType[syscall.Errno](err)
 	if !isErrno {
@@ -286,7 +303,9 @@ func briefly(err error) string {
 	return errno.Error()
 }
 
-// merge combines the file and the peers' notes into the record that counts, by the rules in the package comment.
+// merge combines the file and the peers' notes into the record that counts. A Secondary that has neither the record's
+// disks nor a peer shelves the record. A peer's note of an unfinished restore is always accepted, and a note of its end
+// only from a peer that vouches.
 func (k *Manager) merge(view View, told map[uint8]Note) control.Restore {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -25,6 +25,11 @@ import (
 	"github.com/urbd/urbd/replication/disk"
 )
 
+// This file dispatches the requests that an agent gets, and has the steps of "urbdadm init": creating meta data,
+// bringing the resource up, and promoting the first node. An agent is the short-lived process that the command starts
+// on each node. Its first request is the survey, which collects facts about the node, and later steps check that those
+// facts still hold.
+
 // startTimeout is how long a daemon may take to answer after its start.
 const startTimeout = time.Minute
 
@@ -32,7 +37,7 @@ const startTimeout = time.Minute
 type agent struct {
 	self        string           // the path of urbdadm
 	confinement *Confinement     // It is nil for an administrator's run.
-	job         protocol.Request // of the survey
+	job         protocol.Request // The request of the survey.
 	survey      *protocol.Survey
 	ports       []int // of the other resources in the configuration
 

@@ -26,6 +26,10 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
+// This file has the agent's steps for "urbdadm apply" and "urbdadm destroy". The first step is the inspection, which
+// reports the node's configuration file and the resource's state. The command makes its plan from that, and then sends
+// the steps that change the node.
+
 // lockTimeout is how long a run waits for the agent of an interrupted one, which ends after its step.
 const lockTimeout = 15 * time.Second
 

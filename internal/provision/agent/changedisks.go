@@ -17,6 +17,9 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
+// This file has the agent's steps that touch the disks of an existing resource: measuring them and preparing a new disk
+// for "urbdadm apply", and erasing them for "urbdadm destroy".
+
 // measure returns the size and the sector of a device, or nil. It reads nothing, because an attached disk may hang.
 func measure(path string) *protocol.DiskFacts {
 	f, err := os.Open(path)

@@ -16,6 +16,10 @@ import (
 	"github.com/urbd/urbd/internal/textfile"
 )
 
+// This file replaces or removes the configuration file of an existing resource on the agent's node. A new text is first
+// loaded as a draft, together with the node's other files, so a text that would break the configuration is never
+// written.
+
 // draftFiles is the machine's file system, with the text of one file replaced.
 type draftFiles struct {
 	config.Disk

@@ -12,7 +12,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has what the stored checksums of the disks add to a comparison and to a repair.
+// This file has what the disks' stored checksums add to a comparison and to a repair. Each disk reports whether its
+// copy of a block matches its checksum (Fits), fails it (Fails), or has none (Lacks). That can decide between differing
+// copies without an administrator. To backfill is to compute a missing checksum.
 
 // withCheck returns a bit for each node whose copy has the given result of the checksum test.
 func (b Block) withCheck(check compare.Check) (nodes uint32) {
@@ -29,8 +31,8 @@ func (b Block) Corrupt() []uint8 {
 	return b.nodes(func(c compare.Copy) bool { return c.Check == compare.Fails })
 }
 
-// vouched returns a copy that matches its checksum, if no differing copy does. Zeroes pass without a checksum, and a
-// part of a block passes unchecked if another part is unreadable. So neither counts.
+// vouched returns a copy that matches its checksum, provided that no different copy does too. It ignores zeroes, which
+// pass without a checksum, and parts of a block, which pass unchecked if another part is unreadable.
 func (b Block) vouched() (compare.Copy, bool) {
 	zeroes := sha256.Sum256(make([]byte, b.Bytes))
 	fitting := slices.DeleteFunc(slices.Clone(b.Copies), func(c compare.Copy) bool { return c.Check != compare.Fits || c.Digest == zeroes })

@@ -8,7 +8,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file finds the blocks of a range whose copies are not all readable and equal.
+// This file finds the blocks of a range whose copies are not all readable and equal. It has each good (UpToDate) disk
+// return a digest of the range, and cuts a range that differs into smaller parts until single blocks remain. A range is
+// "sound" if all its copies are readable and equal.
 
 // ExtentBytes is the size of an extent of the activity log. A repair is a write, so a crash during a repair leads to a resync
 // of its whole extent. Compare should therefore be given a whole extent: it has the disks keep all differing blocks out

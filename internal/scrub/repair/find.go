@@ -10,11 +10,14 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file reads single copies of a block from the good disks, for views and for "urbdadm checksums". A good disk is
+// one in the state UpToDate. Its copy of a particular block may still be corrupt or unreadable.
+
 // ErrLost says that no good disk can read a block.
 var ErrLost = errors.New("no good disk can read the block")
 
-// Find returns a copy of a block that fits, or nil if the disks that can read the block have other contents. It works on
-// any node, and changes no data.
+// Find returns a copy of a block for which the function fits returns true, or nil if no readable copy passes. It works
+// on any node, and changes no data.
 func (v Volume) Find(ctx context.Context, r Range, fits func([]byte) bool) ([]byte, error) {
 	seen, err := v.do(ctx, r.request(compare.Digests), nil)
 	if err != nil {
@@ -71,7 +74,8 @@ func (v Volume) CopiesAsTheyAre(ctx context.Context, r Range) (copies []RawCopy,
 	return copies, nil
 }
 
-// Forget has the good disk of a node forget the checksums of a range. What it has there is a good copy from then on.
+// Forget makes one node's disk drop its checksums of a range, so that whatever the disk has there no longer counts as
+// corrupt. The request names that node in Backfillers.
 func (v Volume) Forget(ctx context.Context, r Range, node uint8) error {
 	request := r.request(compare.Forget)
 	request.Backfillers = 1 << node

@@ -11,7 +11,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file chooses the winner among the copies of a block, and writes it.
+// This file repairs one block. It chooses the winner, the copy that all disks are to get, and saves the losers, the
+// readable copies that differ from it. It then writes the winner and reads it back. A good disk is one in the state
+// UpToDate.
 
 // Policy says which readable copies may be overwritten. Unreadable and corrupt ones always are, and with Save also
 // those that lose against a checksum.
@@ -157,7 +159,8 @@ func (v Volume) replace(ctx context.Context, b Block, data []byte) error {
 	case after.IsLost() || after.Differs():
 		return fmt.Errorf("repair the block at offset %d: %w", b.Offset, ErrNotTaken)
 	}
-	// Another disk can read the block. Only one disk goes at a time, so that two never give up in favour of each other.
+	// Another disk can read the block, so a disk that cannot is given up. Only one goes at a time, so that two disks
+	// never give up in favour of each other.
 	request = b.request(compare.Digests)
 	request.Tested = 1 << after.Unreadable()[0]
 	if _, err := v.do(ctx, request, nil); !errors.Is(err, ErrInterrupted) { // The loss of the disk drops the comparison.

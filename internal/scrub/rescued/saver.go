@@ -18,8 +18,9 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file saves blocks. A disk is Inconsistent while its resync waits, so a file system that is full or hangs holds the
-// resync up only for a moment. The blocks then stay in memory until they can be written.
+// This file saves the blocks that the resync after a crash is about to overwrite, so that an administrator can bring
+// them back. The resync waits for the save, and its disk is Inconsistent meanwhile. So a file system that is full or
+// hangs may hold the resync up only for a moment, and the blocks then stay in memory until they can be written.
 
 const (
 	// MostBlocks is how many blocks one resync saves, and how many may wait in memory. They take 64 MiB.

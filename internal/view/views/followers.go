@@ -6,6 +6,11 @@ import (
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
+// This file tracks which blocks have changed between backups. A follower is a backup destination, and each backup reads
+// from a view, a temporary snapshot that is named by a mark. The engine, the daemon's I/O path of the resource,
+// collects all writes since the last view in one set, which is a bitmap of the volume. Each new view takes that set
+// over, and adds it to the sets of the followers.
+
 // mostFollowers limits the memory for a volume, because each follower costs two sets. A further one evicts the least
 // recently seen follower, whose next backup then reads everything.
 const mostFollowers = 3
@@ -16,8 +21,9 @@ type Followers struct{ all []*follower }
 
 // follower has two marks, because the daemon is never told whether the last view has been stored.
 type follower struct {
-	Name    string      `json:"Name"`
-	Stored  string      `json:"Stored"` // The marks of the view that the follower had when it came last, and of the one it got then.
+	Name   string `json:"Name"`
+	Stored string `json:"Stored"` // The mark of the view that the follower had stored when it last came.
+	// The mark of the view that it was given then.
 	Last    string      `json:"Last"`
 	between *grains.Set // The changes from Stored to Last, or nil if they are not known. A view may be reading it.
 	after   *grains.Set // The changes from Last to the beginning of the engine's set, or nil for none.

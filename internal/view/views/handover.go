@@ -14,10 +14,13 @@ import (
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
-// This file hands the tracked changes of a disk over to the next daemon, through a file that is read once.
+// This file keeps backups incremental across a restart or an upgrade of the daemon. The old daemon writes its sets of
+// changed blocks to a file, which the next daemon reads once. There is the engine's set, with the writes since the last
+// view (snapshot), and up to two sets for each follower, which is a backup destination. followers.go explains those.
+// Without a valid file, the next backup reads the whole volume.
 
-// handoverLifetime is how long the file is valid. The disk is not claimed between two daemons, so anybody could write
-// to it.
+// handoverLifetime is how long the file is valid. It is short because no daemon holds the disk in between, so another
+// program could change blocks that the sets do not list.
 const handoverLifetime = 30 * time.Second
 
 var handoverFile = stored.Kind{}
@@ -45,7 +48,8 @@ type storedFollower struct {
 	HasAfter   bool `json:"HasAfter"`
 }
 
-// WriteHandover writes the file. recent is the set of an engine that has ended.
+// WriteHandover writes the file. recent has the blocks written since the last view, as the stopped engine has left
+// them.
 func (fs *Followers) WriteHandover(path string, h HandoverKey, recent *grains.Set) error {
 	head, sets := handoverHeader{Version: handoverVersion, HandoverKey: h}, []*grains.Set{recent}
 	for _, f := range fs.all {
@@ -73,7 +77,8 @@ func (fs *Followers) WriteHandover(path string, h HandoverKey, recent *grains.Se
 // A Handover is an open file of WriteHandover. It has been unlinked, so that no later daemon can find it.
 type Handover struct{ file *os.File }
 
-// Claim takes the file at path. It has to be called before anything is written to the disk.
+// Claim opens and unlinks the handover file at path. It has to be called before anything is written to the volume's
+// disk, so that a crash cannot leave a stale file behind.
 func Claim(path string) (*Handover, error) {
 	file, err := handoverFile.Open(path, os.O_RDONLY, 0)
 	if err != nil {
@@ -88,7 +93,8 @@ func Claim(path string) (*Handover, error) {
 // Close frees the file.
 func (b *Handover) Close() error { return b.file.Close() }
 
-// Load returns the followers, and the set that the engine has to go on with.
+// Load returns the followers, and the set of recent writes that the new engine continues. It fails if the file is from
+// another disk or format version, is too old, or is corrupt.
 func (b *Handover) Load(now HandoverKey) (fs Followers, recent *grains.Set, err error) {
 	r := bufio.NewReaderSize(b.file, protocol.MaxMessage)
 	var head handoverHeader

@@ -27,6 +27,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file serves the socket on which a process, the owner, opens a view, which is a copy-on-write snapshot. The owner
+// gets descriptors of the disks, and then a stream of old blocks: the content of each block before its first overwrite.
+// The daemon answers the owner's Sync only after all old blocks up to that moment. The engine is the daemon's I/O path
+// of the resource.
+
 // Opened is a view that is ready for its owner. The slices are in the order of Answer.Volumes.
 type Opened struct {
 	View    *engine.View
