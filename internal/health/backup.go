@@ -9,7 +9,9 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file checks the repeated backup of "urbdadm backup --every", and the snapshots.
+// This file checks the scheduled backup of "urbdadm backup --every", and the snapshots. It reads the status that the
+// node's backup unit has published, and does not contact the destination. A backup is "ahead" if it has writes that
+// this node lacks.
 
 // Backup is what this node knows of the repeated backup.
 type Backup struct {

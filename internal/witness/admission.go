@@ -7,6 +7,9 @@ import (
 	"sync"
 )
 
+// This file limits the connections to the witness that have not authenticated yet. A link is an authenticated
+// connection from a server, and a site is the set of resources that share one token.
+
 // An admissionQueue holds the connections of callers that have no link yet. It bounds what unauthenticated callers can
 // occupy. When it is full, a new caller evicts the oldest caller of the largest group, so those who flood it evict only
 // each other.

@@ -10,9 +10,10 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// This file dials servers that have no link, because they may be unable to dial the witness. It dials only addresses
-// that the operator has named, and addresses from which a server has connected. So a site cannot aim the witness at
-// other machines.
+// This file has the witness dial servers that have no link, because a firewall may keep them from dialing the witness.
+// A link is the authenticated connection between the two. The witness dials only addresses that the operator has named,
+// and addresses from which a server has connected. So a site, which is the holder of one token, cannot aim the witness
+// at other machines.
 
 // A call is the state of one address. The site's lock guards it.
 type call struct {

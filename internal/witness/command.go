@@ -22,6 +22,10 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
+// This file is the command line of "urbd witness". Without a verb it runs the witness, the service that gives pairs of
+// servers a third vote. The verbs manage its sites, each of which is the set of resources that share one token. They
+// edit the witness's folder, and a running witness follows the change.
+
 const usage = `Usage: urbd witness [options]
        urbd witness token SITE [--state DIR]
        urbd witness revoke SITE [--state DIR]

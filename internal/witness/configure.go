@@ -15,7 +15,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file gives a voter's core the commands that "urbdadm adjust" would give on a tie-breaker, and stores its votes.
+// This file configures a voter, the witness's diskless replication.Core for one resource, and stores its votes. The
+// witness has no configuration file. Each server sends a description of the resource, and this file turns it into the
+// commands that "urbdadm adjust" would give on a tie-breaker. The registration is the stored part of those
+// descriptions. A vote is this node's part of the agreement on the Primary.
 
 // A volume is one that the core has.
 type volume struct {

@@ -17,6 +17,9 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
+// This file has the witness's files. A site is the set of resources that share one token, and a registration is what
+// the witness stores of a resource's name, servers and volumes.
+
 // A Folder has all that a witness stores:
 //
 //	sites.json                            the sites and their tokens. Only commands change it, and a running witness follows

@@ -6,12 +6,13 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// This file decides which servers a resource has. A key does not prove membership: a server that was replaced still has
-// its key, and a configuration in which it is a member.
+// This file decides which servers belong to a resource at the witness. A key does not prove membership: a server that
+// was replaced still has its key, and a configuration in which it is a member.
 //
-// A server has left when the other servers have removed it from both their configuration and the record. Neither is
-// enough alone: a server names no peer while its connection is being recreated, and a server that has lost its vote is
-// not a voter for a while.
+// Each connected server claims a set of members in its description of the resource. The record, which the nodes agree
+// on by a majority, lists the voters. A server has left when the others have removed it from both. Neither is enough
+// alone: a server names no peer while its connection is being recreated, and a server that has lost its vote is not a
+// voter for a while.
 //
 // All sets have a bit for each node-id.
 
@@ -36,8 +37,8 @@ func (r *resource) linkedClaims() map[uint8]uint32 {
 	return claims
 }
 
-// namedIn returns the union of the claims. It ignores the claim of a server that has no vote and is not named in return
-// by one of the servers that it names.
+// namedIn returns the union of the claims. It ignores the claim of a server that is no voter, if one of the servers
+// that it names does not name it in return.
 func (r *resource) namedIn(claims map[uint8]uint32) (named uint32) {
 	voters := r.voters()
 	for node, names := range claims {

@@ -17,8 +17,8 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// This file implements "urbd witness notify". The witness reports what no server can: that a whole site is down, and
-// that its own folder fails.
+// This file implements "urbd witness notify", which sends alerts by mail or to a URL. The witness reports what no
+// server can: that its own folder fails, and that all servers of a site, the resources that share one token, are gone.
 
 func (f Folder) settingsPath() string    { return filepath.Join(string(f), "notify.json") }
 func (f Folder) notifyStatePath() string { return filepath.Join(string(f), "notify-book.json") }

@@ -20,6 +20,11 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
+// This file has one resource at the witness. Each of its servers connects by a link, and sends a description of the
+// resource. The resource stores what must survive a restart in its registration file, and passes the link's packets to
+// its voter, a diskless replication.Core. The resource's weight counts against the quota of its site, which is the set
+// of resources that share one token.
+
 // A resource is one resource of one site.
 type resource struct {
 	site        *site

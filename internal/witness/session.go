@@ -13,6 +13,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
+// This file is the witness's end of one link, the authenticated connection to a server. It cuts the incoming frames
+// into DRBD packets, and queues outgoing ones, so that the core never waits for the network.
+
 // level decides the layout of the packets on every link.
 var level = wire.Level{Version: link.Version, Features: wire.FeaturesOfUrbd}
 

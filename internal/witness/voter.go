@@ -15,6 +15,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
+// This file drives the replication.Core with which the witness votes for one resource. The core is the daemon's own
+// state machine, configured without a disk: it takes events, and returns effects, such as packets to send and votes to
+// store. The voter is its shell, the code that feeds it and carries the effects out. Each server is one peer, and a
+// session is the witness's end of the connection to it.
+
 // A voter is the core of a resource, and the shell around it. The lock of the resource guards it.
 type voter struct {
 	r       *resource

@@ -22,6 +22,10 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
+// This file has the Witness, which listens on one port and gives pairs of servers a third vote. It authenticates each
+// caller, and hands the connection to its site, which is the set of resources that share one token. It rereads the list
+// of sites whenever a command has changed it.
+
 // DefaultSiteLimit is how many volumes a site may have unless the operator says otherwise.
 const DefaultSiteLimit = 1000
 

@@ -20,6 +20,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file has the agent's access to a disk that is to join a resource: opening it exclusively, finding out what it
+// holds, zeroing it, and creating meta data. A shape (md.Shape) is the placement and size of the meta data. A stamp is
+// the device UUID by which a repeated command recognises the meta data that it has made.
+
 // blockDevice is a disk that is open.
 type blockDevice struct {
 	*os.File
@@ -159,7 +163,8 @@ func isHole(dev io.ReaderAt, at, length uint64) bool {
 	return err == io.EOF || err == nil && uint64(data) >= at+length
 }
 
-// createMeta writes fresh meta data, with checksums unless sums is nil. The stamp is in their superblock, which is written last.
+// createMeta writes fresh meta data, with checksums unless the argument checksums is nil. The stamp is in the
+// superblock, which is written last.
 func createMeta(dev mdfile.Device, shape md.Shape, stamp uint64, checksums *protocol.ChecksumRequest, spare protocol.SpareRoom) error {
 	sb, err := md.New(md.V09, shape)
 	if err != nil {

@@ -11,6 +11,10 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
+// This file makes a volume fit a backup that is slightly larger than it, without a larger disk. It coarsens the on-disk
+// bitmap, so that each bit covers more bytes and the meta data shrink. If that is not enough, the volume also takes the
+// space of the checksums.
+
 // enlarge does StepEnlarge: it makes room for larger volumes on this node's disks. The Primary also grows the volumes.
 func (a *agent) enlarge(q *protocol.RestoreRequest) (notes []string, err error) {
 	r, err := a.running()

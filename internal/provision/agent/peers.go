@@ -13,6 +13,10 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
+// This file has the agent's steps that add and forget peers, their pinned keys and the witness, for "urbdadm apply".
+// The record is the value, agreed by a majority, that names the Primary and the voters. A client is a node without a
+// disk.
+
 // addClient adds a diskless peer to a daemon that has no record. A new peer counts as a lost disk until a second
 // command has marked it as diskless. So it is added with an option that excludes it from quorum, which adjust later
 // removes.
@@ -51,7 +55,8 @@ func (a *agent) forgetFormerPeers() error {
 	}
 }
 
-// formerPeers returns the node ids that the meta data know and d lacks, and whether every record outlasts their end.
+// formerPeers returns the node-ids that the meta data know and d lacks. isSafe is false while some volume's record
+// still needs one of those nodes.
 func formerPeers(r *control.Resource, d *protocol.Definition) (ids []int, isSafe bool) {
 	var former, needed uint32
 	for _, dev := range r.Devices {

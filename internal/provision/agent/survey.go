@@ -26,6 +26,9 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file has the survey, the agent's first step of "urbdadm init". It reports the node's name and addresses, the
+// ports and minors that are taken, its configuration files, and what its disks hold. It changes nothing.
+
 // takeSurvey examines this node, and changes nothing.
 func (a *agent) takeSurvey() (*protocol.Survey, error) {
 	s, isUp, err := a.surveyNode()

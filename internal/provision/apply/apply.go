@@ -14,6 +14,10 @@ import (
 	"github.com/urbd/urbd/internal/provision/reshape"
 )
 
+// This file is the outline of "urbdadm apply": make a plan, show it, and carry it out. Package reshape divides the plan
+// into stages, each of which changes one node, and a stage into steps, which the nodes' agents perform. The lead is the
+// node whose configuration file was read first, usually this machine.
+
 // change is one run of apply.
 type change struct {
 	*nodeset.Set
@@ -134,7 +138,7 @@ func (c *change) carryOut() error {
 		}
 	}
 	for i, stage := range c.stages {
-		// Like a copy, a node that can take the service and the backup over is added before one is taken away.
+		// A node that can take the service and the backup over is set up before any node is taken away.
 		if stage.Change >= reshape.ReplaceDisk && c.stages[i-1].Change < reshape.ReplaceDisk {
 			if err := c.spreadSettings(c.stages[i-1].Layout); err != nil {
 				return err

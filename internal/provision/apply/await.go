@@ -16,6 +16,9 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
+// This file has the waits of "urbdadm apply" between two changes. It polls the nodes until they are connected and their
+// disks are UpToDate.
+
 // await returns when the nodes are connected and in sync. A resync may take any time, as long as it makes progress.
 func (c *change) await(s reshape.Step) error {
 	var nodes []*nodeset.Node
@@ -113,9 +116,11 @@ func (c *change) connectionNotReady(name string, conn *control.Connection, needs
 	return ""
 }
 
-// awaitFirstRecord waits for a record before the diskless node of a rescue gets its disk. All nodes are connected by
-// then, and are about to make one. Under a record, a disk that waits for its resync does not raise the minimum
-// redundancy, not even for the moment until that option is waived. The rescue continues even if no record comes.
+// awaitFirstRecord waits for a record, the nodes' agreement on Primary and voters, before a node that has joined a
+// rescue without its disk gets that disk. A rescue is a plan that adds to a cluster with too few copies; see package
+// reshape. All nodes are connected by then, and are about to make a record. With one, a disk that waits for its resync
+// does not raise the minimum redundancy, not even for the moment until that option is waived. The rescue continues even
+// if no record comes.
 func (c *change) awaitFirstRecord(s reshape.Stage) error {
 	if !s.Rescues || s.Change != reshape.GainDisk || c.cluster.Quorum != forecast.Majority || c.Lead.Definition.RecordBlocker != "" {
 		return nil

@@ -10,14 +10,16 @@ import (
 	"github.com/urbd/urbd/internal/provision/reshape"
 )
 
-// This file is what apply does for a resource that has snapshots, or a repeated backup. A node that leaves loses the
+// This file copies a resource's backup schedule, snapshot destination, service and notification settings to the nodes
+// that "urbdadm apply" adds. A layout is the list of nodes after a stage of the plan. A node that leaves loses the
 // schedule in protocol.StepDown.
 
 func (c *change) hasBackup() bool {
 	return slices.ContainsFunc(c.All, func(p *nodeset.Node) bool { return p.IsKnown && p.HasBackup })
 }
 
-// spreadBackup gives the schedule to those nodes of a layout that stay and lack it. It may come from one that is to leave.
+// spreadBackup gives the schedule to those nodes of a layout that stay and lack it. It may be copied from a node that
+// is to leave.
 func (c *change) spreadBackup(layout reshape.Layout) error {
 	if !c.hasBackup() {
 		return nil

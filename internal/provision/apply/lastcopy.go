@@ -16,8 +16,8 @@ import (
 )
 
 // This file keeps apply from removing the last good copy of a block. A disk that is UpToDate may still have corrupt or
-// unreadable blocks. So before a disk is removed, a scrub repairs the other disks from it. A dead disk is removed
-// without a scrub.
+// unreadable blocks. So before a stage of the plan removes the disk of a node, the leaver, a scrub repairs the other
+// disks from it. A dead disk is removed without a scrub.
 
 // leavers returns the nodes whose present disks a stage takes away.
 func (c *change) leavers(s reshape.Stage) (all []*nodeset.Node) {
@@ -33,7 +33,7 @@ func (c *change) leavers(s reshape.Stage) (all []*nodeset.Node) {
 	return all
 }
 
-// keepLastCopies returns nil if the disks that stay lack no block that a disk of the stage could give them.
+// keepLastCopies returns an error if a disk that the stage removes may have a block that the remaining disks lack.
 func (c *change) keepLastCopies(s reshape.Stage) error {
 	for _, leaver := range c.leavers(s) {
 		if err := c.Refresh(c.Reached()); err != nil {

@@ -12,6 +12,9 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file examines the disks that "urbdadm apply" is to add or to put in place of others. It refuses those that are
+// in use, hold data or do not fit the volume, and chooses the layout of their meta data.
+
 // newDisk is a disk that gets fresh meta data, and then a copy of its volume.
 type newDisk struct {
 	protocol.Volume

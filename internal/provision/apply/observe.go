@@ -16,7 +16,9 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file turns what the daemons say into the facts that the planner needs.
+// This file turns the states that the daemons report into a reshape.Cluster, the input of the planner. The nodes may be
+// partitioned and disagree, so one node, the viewpoint, decides which others count as present. The lead is the node
+// whose configuration file was read first.
 
 // noticeableRoom is the least growth of a volume, in bytes.
 const noticeableRoom = health.NoticeableRoom << 9

@@ -15,6 +15,10 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
+// This file prints the plan of "urbdadm apply": a numbered line for each stage, which changes one node, with its
+// warnings. If the command distributes the lead's configuration file, usually this machine's, it also prints the lines
+// that change on each node, without secrets.
+
 const (
 	addsQuorumText     = "The resource gets 'quorum majority', as init sets it for three nodes."
 	twoUnderQuorumText = "Warning: two nodes are left under 'quorum majority', so the crash of either one stops the other. A third node needs no disk."

@@ -13,6 +13,10 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file works out, for each machine, what it is in the resource now and what it shall be. The wanted state comes
+// from the command line or, if that names no nodes, from the configuration file of the lead, which is usually this
+// machine.
+
 // A target is the current and the wanted configuration of one machine.
 type target struct {
 	now    *protocol.Host // It is nil for a machine that is no node yet.
@@ -58,8 +62,8 @@ func (c *change) findTargets() (err error) {
 	return nil
 }
 
-// currentHost returns a machine as the resource has it now, or nil. The nodes disagree after an interrupted run. A
-// machine's own daemon then counts before its file, and that before the files of the others.
+// currentHost returns a machine's present part in the resource, or nil if it has none. The sources may disagree after
+// an interrupted run. The machine's own daemon then counts first, then its own file, and then the files of the others.
 func (c *change) currentHost(p *nodeset.Node) *protocol.Host {
 	var configured *protocol.Host
 	isMember := p == c.Lead

@@ -12,7 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/provision/reshape"
 )
 
-// This file makes the files of all stages before the first one begins, so that a file which cannot be edited changes nothing.
+// This file prepares the configuration file that each node gets in each stage of the plan. All texts are made before
+// the first stage begins, so that a file which cannot be edited stops the command before anything has changed. The lead
+// is the node whose file was read first, usually this machine.
 
 func (c *change) makeTexts() error {
 	c.texts = make([]map[string]string, len(c.stages))

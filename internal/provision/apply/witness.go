@@ -16,9 +16,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is what apply does about a witness. The stages of package reshape keep the witness that there is. A new one comes
-// after the last stage, when the servers are connected and need no third vote. It takes the node-id of the old one, so to the
-// record it is a tie-breaker that has lost its vote.
+// This file plans what "urbdadm apply" does about a witness, the small service that gives two servers a third vote. The
+// stages of package reshape keep the present witness. A new one comes after the last stage, when the servers are
+// connected and need no third vote. It takes the old one's node-id, so the servers see a tie-breaker that has lost its
+// stored vote. Each server reaches the witness with its own key, which is derived from the witness's token.
 
 // witnessChange gives the servers another witness, or none.
 type witnessChange struct {
@@ -53,7 +54,8 @@ func (c *change) reusableKeys(servers []confedit.Host) []string {
 		}
 	}
 	wanted := c.spec.Witness
-	mayBeApart := wanted.Force && c.onlyWitness() // Then they need the vote that there is.
+	// Servers that are not connected need the witness's present vote, and so its present keys.
+	mayBeApart := wanted.Force && c.onlyWitness()
 	return slices.DeleteFunc(c.configuredKeys(), func(text string) bool {
 		key, err := link.ParseKey(text)
 		return err != nil || !mayBeApart && !key.IsFor(wanted.Token, provision.ServerListText(servers))

@@ -12,6 +12,10 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
+// This file adds, changes and removes the "on" sections of a resource. The editor changes the text one statement at a
+// time, and finds each place anew in the outline, a parse tree with byte positions. In the end the result is parsed in
+// full, and refused unless exactly the wanted hosts have changed.
+
 // Host is what an edit may change about a node.
 type Host struct {
 	Name     string         `json:"Name"`

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file parses a configuration into an outline: a tree of statements with their byte positions, which knows nothing
+// of their meaning. The edits use those positions to change the text in place.
+
 // span is the bytes of a text from start up to end.
 type span struct{ start, end int }
 

@@ -24,8 +24,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file is what "init --from" adds to init. It only reads the backup's destination, which may belong to a site that
-// is still running.
+// This file is what "urbdadm init --from" adds to init: it opens and verifies a backup, checks that the new disks can
+// hold it, and restores it into the new resource. It only reads the backup's destination, which may belong to a site
+// that is still running. A member is a node of the new resource, with the facts that its agent has reported.
 
 // A backupRestore is a BackupSource whose backup is open.
 type backupRestore struct {
@@ -44,7 +45,8 @@ func openBackup(spec *provision.Spec, members []*member, stderr io.Writer) (_ *b
 	s, word := &backupRestore{BackupSource: spec.From}, spec.From.Backup
 	var last control.Restore
 	for _, m := range members {
-		if m.Restore.Version > last.Version { // A node that was cut off may have missed the end. One that is unsure about the restore knows nothing.
+		// The newest record counts, because a node that was cut off may have missed the end of the restore.
+		if m.Restore.Version > last.Version {
 			last = m.Restore
 		}
 	}

@@ -17,6 +17,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file makes and prints the plan of "urbdadm init" from the surveys, the facts that each node's agent has
+// reported. It chooses the addresses, the port, the minor, and the source, which is the node whose data the others get.
+// A repeated command has to make the same choices, and recognises the meta data of its earlier run by their stamp, a
+// device UUID derived from the resource's secret.
+
 const firstMinor = 1
 
 // member is a node with what its survey has found.

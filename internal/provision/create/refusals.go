@@ -12,6 +12,10 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file has the checks by which "urbdadm init" refuses a disk before it changes anything: the disk is in use, holds
+// data that were not given up, is too small, or has sectors that are too large. A member is a node with the facts that
+// its agent has reported. The "kept" node is the one that --keep-data names.
+
 // checkDisks returns every reason for which the plan would lose data or fail.
 func (p *plan) checkDisks() error {
 	var all []error

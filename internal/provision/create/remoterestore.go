@@ -13,7 +13,7 @@ import (
 // This file restores a backup through an agent's session. That is done if the command is not run on a node with a disk,
 // so the nodes need no access to the backup's destination.
 
-// remoteResource is a restore.Destination behind an agent.
+// remoteResource is a restore.Target behind an agent.
 type remoteResource struct {
 	member *member
 	last   control.Restore

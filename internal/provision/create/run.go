@@ -10,6 +10,9 @@ import (
 	"github.com/urbd/urbd/internal/provision/protocol"
 )
 
+// This file is the sequence of "urbdadm init": survey all nodes through their agents, make and show the plan, and carry
+// it out. A member is a node with the results of its survey.
+
 // Run sets up the resource of spec. The error says whether anything was changed.
 func Run(spec *provision.Spec, mode provision.Mode, std provision.Streams) error {
 	var sessions []*protocol.Session

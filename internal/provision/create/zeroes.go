@@ -12,9 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/provision/protocol"
 )
 
-// This file makes a new volume read as zeroes. All disks are zeroed at once, so they are equal without a first resync.
-//
-// A disk is zeroed before it gets its meta data, and those get a stamp of their own. So a later run knows which disks are zero.
+// This file makes a new volume read as zeroes. All disks are zeroed in parallel, so they are equal without a first
+// resync. A disk is zeroed before it gets its meta data, and those then get a special stamp (device UUID). So a
+// repeated command knows which disks are zero already.
 
 // wantsZeroes reports whether the volume is new, and no data shall stay.
 func (p *plan) wantsZeroes() bool {

@@ -21,7 +21,7 @@ import (
 type Set struct {
 	Resource string
 	All      []*Node
-	Lead     *Node // Its file was read first. That is this machine if it has the resource.
+	Lead     *Node // The machine whose file was read first: this one, if it has the resource.
 	Stderr   io.Writer
 
 	Absent []string // These hosts are not contacted.
@@ -133,8 +133,9 @@ func isKnownAs(address, name string) bool {
 	return slices.Contains(resolved, address)
 }
 
-// reach returns the machine that the resource has under a name, and whether this is the first question for it. It tries
-// the name and then the address of h, which may be nil. Another machine may have got either of them.
+// reach returns the machine that the resource knows under a name. isNew is true the first time that it is found so.
+// reach tries the name and then the address of h, which may be nil, and allows for either having passed to another
+// machine.
 func (c *Set) reach(name string, h *protocol.Host) (p *Node, isNew bool, err error) {
 	if p = c.Find(name); p != nil {
 		isNew, p.NodeName, p.IsKnown = !p.IsKnown, name, true

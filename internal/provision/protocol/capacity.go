@@ -30,7 +30,7 @@ func (w *ChecksumRequest) DataCapacity(shape md.Shape) uint64 {
 
 // DiskLayout has what decides the capacity of one node's disk.
 type DiskLayout struct {
-	Data, Meta *DiskFacts // meta is nil for internal meta data.
+	Data, Meta *DiskFacts // Meta is nil for internal meta data.
 	Slots      uint32
 	Need       uint64           // If it is not 0, the bitmap is made as coarse as it takes to leave so many bytes.
 	Checksums  *ChecksumRequest // It is nil for a disk that is to have no checksums.

@@ -6,6 +6,10 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
+// This file has the planner's model of a cluster, and the questions that plan.go asks of it. A good disk is an UpToDate
+// one, and a client is a node without a disk. The record is the value, agreed by a majority, that names the Primary and
+// the voters. A rescue is a plan for a cluster without a record that has only one good copy or is below quorum.
+
 // Cluster is the current and the wanted state of a resource's nodes.
 type Cluster struct {
 	Resource string
@@ -14,7 +18,7 @@ type Cluster struct {
 
 	Quorum, Redundancy forecast.Rule // The options quorum and quorum-minimum-redundancy.
 	HasQuorum          bool          // The nodes that are present have quorum, or need none.
-	HasRecord          bool          // The promise is "urbd".
+	HasRecord          bool          // The nodes have a record, so status shows "promise:urbd".
 	Grows              bool          // All wanted disks have room for a larger volume.
 	IsFromFile         bool          // The wanted state is given as a file, so each node can change in only one stage.
 }
@@ -44,6 +48,7 @@ type Node struct {
 	Slots       int      // The bitmap slots of its disk, or 0 if they are not known.
 	SlotHolders []string // The peers that have one of these slots. A peer that gives its disk up keeps its slot.
 
+	// It is to be a node afterwards.
 	Wanted     bool
 	WantedDisk string
 	Blank      bool // WantedDisk needs new meta data. That is so for a new disk, also under the name of the old one.
@@ -102,6 +107,7 @@ func (n *Node) dropsCopy() bool {
 // keepsDisk reports whether the disk that the node has now is the wanted one.
 func (n *Node) keepsDisk() bool { return n.Wanted && n.Disk == n.WantedDisk && !n.Blank }
 
+// adds reports whether the node's change adds a vote or a good copy, and takes none away.
 func (n *Node) adds() bool { return n.change() < ReplaceDisk }
 
 // isRescued reports whether the plan is a rescue (rule 1 of the package comment).

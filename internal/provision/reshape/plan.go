@@ -9,6 +9,17 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
+// This file finds a safe order for the changes by simulating them on a copy of the Cluster. Each stage changes one
+// node, and is refused if a state on the way would lose quorum or the last good (UpToDate) copy.
+//
+// Two cases relax that check. The first is a cluster with a record, the value that its nodes have agreed on by a
+// majority. The record lists the voters, so a new node does not count against quorum before it can vote. The second is
+// a rescue: a cluster without a record that has only one good copy, or is below quorum already, may take any change
+// that adds to it.
+//
+// A dropped node is one that is to be removed and is away already, so the first stage only forgets it. A present node
+// that is to be removed gets a stage of the kind Leave.
+
 // Plan returns the stages that give the resource its wanted nodes and disks, or says why there is no safe way.
 func Plan(now *Cluster) ([]Stage, error) {
 	if err := now.checkStart(); err != nil {
@@ -88,13 +99,16 @@ func (c *Cluster) checkStart() error {
 	return nil
 }
 
-// settle plans the first stage, and updates c to the state after it.
+// settle plans the first stage, which removes the dropped nodes and reconnects the others. It updates c to the state
+// after that stage.
 func (c *Cluster) settle() (Stage, error) {
 	stage := Stage{Change: Settle, Dropped: c.names((*Node).isDropped), Rescues: c.isRescued()}
-	if err := c.clone().bringBack(); err != nil && !stage.Rescues { // A node may be back before the dropped ones are forgotten.
+	// An absent node may reconnect while the dropped ones still count, so that order must be safe too.
+	if err := c.clone().bringBack(); err != nil && !stage.Rescues {
 		return stage, err
 	}
-	// A Primary that has survived one loss after the other has its quorum from the record, and needs no absent node.
+	// keepsQuorum counts all configured nodes. If the cluster has quorum although that count says no, the record has
+	// already shed the absent nodes, one loss after the other. Removing them then costs nothing.
 	needsNoAbsent := c.HasRecord && c.HasQuorum && !c.keepsQuorum(nil)
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; n.isDropped() {
@@ -121,13 +135,14 @@ func (c *Cluster) settle() (Stage, error) {
 	return stage, nil
 }
 
-// bringBack connects the nodes that stay and are away. The error says that this costs quorum.
+// bringBack marks the absent nodes that stay as present. It returns an error if one's return would cost quorum.
 func (c *Cluster) bringBack() (err error) {
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; n.takesPart() && n.Wanted && !n.Present {
 			isAtStake := !c.HasRecord && c.keepsQuorum(nil)
 			n.Present = true
-			if isAtStake && !c.keepsQuorum(nil) { // Its disk counts at once, and is no good copy yet.
+			// A disk raises the required redundancy as soon as it connects, but is not UpToDate yet.
+			if isAtStake && !c.keepsQuorum(nil) {
 				err = cmp.Or(err, c.costsQuorum("the return of "+n.Name))
 			}
 		}
@@ -143,10 +158,12 @@ func (c *Cluster) remove(gone *Node) {
 	}
 }
 
-// next returns the first stage that is safe, and the cluster after it.
+// next returns the first stage that is safe, and the cluster after it. It tries the kinds of change in the order of
+// their constants. While anything is left to add, it leaves the good disks alone.
 func (c *Cluster) next() (after *Cluster, stage Stage, refusal error) {
 	adds := c.has((*Node).adds)
-	// A good disk is compared with all others before it goes, and for that all of them have to be good.
+	// A scrub compares a good disk with all others before it is removed, which needs all of them to be good. So bad
+	// disks are changed first where that is possible.
 	hasBadDisk := c.has(func(n *Node) bool { return n.change() != unchanged && n.Disk != "" && !n.Good })
 	for _, sparesGood := range []bool{adds || hasBadDisk, adds} {
 		for change := RenewDisk; change <= Leave; change++ {
@@ -196,7 +213,8 @@ func (c *Cluster) changeNode(n *Node) (Stage, error) {
 // passThrough simulates the states that a change takes n through, and refuses if any of them would cost quorum or the
 // last good copy.
 func (c *Cluster) passThrough(n *Node, stage Stage) error {
-	// Under a record, a newcomer counts only when it is a voter, and the good disks that were enough stay enough.
+	// With a record, a new node counts for quorum only once the record lists it as a voter, and it does not raise the
+	// number of good disks that are needed. So an addition needs no check.
 	isHarmless := c.HasRecord && n.adds() || stage.Rescues
 	keeps := true
 	check := func(leaver *Node) { keeps = keeps && (isHarmless || c.keepsQuorum(leaver)) }

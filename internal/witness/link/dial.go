@@ -17,6 +17,10 @@ import (
 	"github.com/urbd/urbd/transport/route"
 )
 
+// This file gets a server its link, the authenticated connection to its witness. The server dials the witness, and at
+// the same time accepts calls from it, because a firewall may allow only one direction. The first connection that
+// authenticates and is welcomed becomes the link.
+
 // Params are what a server needs to reach its witness.
 type Params struct {
 	Address  string // As ParseAddress returns it.

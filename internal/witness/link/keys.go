@@ -16,6 +16,11 @@ import (
 	"github.com/urbd/urbd/internal/textfile"
 )
 
+// This file has the witness's secrets. The witness makes one Token for each site, which is a group of resources, and
+// the administrator gives it to "urbdadm init" or "apply". That command derives a Key for each server from the token,
+// and writes it into the configuration. The witness derives the same key from the ID that a caller names, so it stores
+// only the tokens.
+
 // A Number names a site or a resource. It is random, and no secret.
 type Number [8]byte
 

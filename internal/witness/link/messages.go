@@ -11,7 +11,7 @@ import (
 
 // This file has the messages, which are JSON. A reader passes over keys that it does not know.
 
-// A Intent says why a caller has come.
+// An Intent says why a caller has come.
 type Intent string
 
 // The values of Intent.
