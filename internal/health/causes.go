@@ -5,9 +5,10 @@ import (
 	"strings"
 )
 
-// This file reduces the findings to their root causes. Every check reports all that it sees, and names the findings
-// that would explain it. A finding that another one explains is dropped, and only raises the level and adds to the risk
-// of its cause.
+// This file reduces the findings of "urbdadm health" to their root causes. Every check reports all that it sees, and
+// names the findings that would explain its own. A finding that another one explains is dropped, and only raises the
+// level and adds to the risk of its cause. For example, a lack of quorum is folded into the finding about the peers
+// that are not connected.
 
 // A cause is a predicate that matches the findings which would explain another finding.
 type cause func(*Finding) bool

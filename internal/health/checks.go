@@ -2,7 +2,8 @@ package health
 
 import "slices"
 
-// This file lists what has to hold for a resource to be OK.
+// This file lists the named checks that a health report shows as passed, failed or unknown. The other files of the
+// package add findings, each of which is one problem. A check fails if there is a finding of one of its kinds.
 
 // Result says how a check has ended.
 type Result string

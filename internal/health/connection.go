@@ -12,6 +12,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
+// This file checks each connection of a resource for "urbdadm health". For a peer that is not connected it tells a
+// split brain, a former Primary and a lack of bitmap slots from an ordinary loss. It then adds a finding, which is a
+// problem with its risk and its remedy. reasons.go has the remedies.
+
 func (j *checker) connections() {
 	var absent []*control.Connection
 	for i := range j.r.Connections {

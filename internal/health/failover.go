@@ -11,19 +11,21 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
-// This file finds single-node failures that quorum would not survive, although the core believes it would. The core
-// counts every vote that this node can reach. But a vote helps only if the node that needs it can reach the voter, if
-// the voter can store it, and if the voter is not lost together with the failed node. The peers report these facts in
-// their notes.
+// This file finds single-node failures that quorum would not survive, although the daemon's replication core believes
+// it would. The core counts every vote that this node can reach. But a vote helps only if the node that needs it can
+// reach the voter, if the voter can store it, and if the voter is not lost together with the failed node. The peers
+// report these facts to each other.
 
 // A voter is one node of a volume, with the facts that matter for its vote.
 type voter struct {
-	name     string
-	id       uint32
-	isHere   bool // It is this node, or is connected to it.
+	name   string
+	id     uint32
+	isHere bool // It is this node, or is connected to it.
+	// It is meant to have no disk.
 	isClient bool
-	isGood   bool
-	primary  bool
+	// Its disk is UpToDate.
+	isGood  bool
+	primary bool
 
 	lacks        uint32 // A bit for the node-id of each node that it says it does not reach.
 	cannotStore  bool

@@ -10,6 +10,11 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
+// This file predicts what a command would cost, before it runs: stopping this node, "down", "detach", "invalidate",
+// "disconnect" or "resize". "urbdadm may-stop" prints these harms, and urbdadm checks them before such commands. A good
+// copy is an UpToDate disk, and a node is in reach if it is this one or a connected peer. To leave "in order" is to
+// take the resource down, so that the peers are told.
+
 // A Harm is damage that a command or a shutdown would do, such as stopping I/O or taking away the only good copy.
 type Harm struct {
 	Resource string `json:"resource"`
@@ -44,8 +49,8 @@ func leaving(r *control.Resource, inOrder bool) (all []Harm) {
 }
 
 // harmOfHiddenPrimary returns the harm that cannot be ruled out while this node knows of the Primary only through other
-// nodes. When this node leaves, the Primary may have to change the record, and only the nodes that it reaches know
-// whether that change could be stored.
+// nodes. When this node leaves, the Primary may have to change the record, the agreed list of voters. Only the nodes
+// that the Primary reaches know whether that change could be stored.
 func (v *volume) harmOfHiddenPrimary(r *control.Resource) []Harm {
 	hidden := v.names(func(p peer) bool { return !p.connected() && p.conn.Facts.LastRole == genl.RolePrimary })
 	isSeen := r.Info.Role == genl.RolePrimary || slices.ContainsFunc(v.peers, peer.primary)
@@ -76,7 +81,8 @@ func HarmOfLosingDisk(r *control.Resource, number uint32, detach bool) []Harm {
 	return all
 }
 
-// takesOnlyCopy is the harm of taking this node's disk away from the other nodes.
+// takesOnlyCopy returns the harm of losing this node's disk, if that is the only good copy in reach. also is added to
+// the reason.
 func (v *volume) takesOnlyCopy(also string) []Harm {
 	primaries := v.names(peer.primary)
 	mayBeCurrent := v.good() || v.Info.DiskState == genl.Consistent
@@ -110,7 +116,7 @@ func (v *volume) takesOnlyCopy(also string) []Harm {
 	return []Harm{h}
 }
 
-// takesQuorum is the harm of taking this node's vote away from the other nodes.
+// takesQuorum returns the harm of losing this node's vote, if the other nodes need it for quorum.
 func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	// A Primary may have quorum with this node's vote even if this node has no quorum, because the Primary reaches
 	// other nodes.

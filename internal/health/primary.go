@@ -10,7 +10,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file reports a lost Primary, and a former Primary that returns after another node has been promoted.
+// This file reports a lost Primary, and a former Primary that returns after another node has been promoted. The latter
+// is called replaced, and has to be demoted by force before its peers accept it again. A node is in reach if it is this
+// one or a connected peer.
 
 // isReplaced reports whether this node is still Primary although another one has been promoted.
 func isReplaced(r *control.Resource) bool {

@@ -10,9 +10,12 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file checks whether a resource has urbd's promise, and whether its votes are stored safely.
+// This file checks whether a resource has urbd's promise, and whether its votes are stored safely. The promise is the
+// guarantee of one writer, no lost write and no split brain. A volume has it while its nodes keep a record, a value
+// that names the Primary and that they agree on by a majority. A vote is one node's stored part of that agreement, in a
+// file below /var/lib/urbd.
 
-// These are the values of DeviceStatistics.Promise for a volume whose votes are counted, with and without a record.
+// These are the values of DeviceStatistics.Guarantee for a volume whose votes are counted, with and without a record.
 const (
 	promiseOfRecord = "urbd"
 	promiseOfDRBD   = "drbd"
@@ -115,6 +118,7 @@ func (j *checker) voteFolder() {
 	}
 }
 
+// needsOwnVote reports whether the volume would lack a majority without this node's vote.
 func needsOwnVote(v *volume) bool {
 	return HasPromise(v.Device) && v.Info.HasQuorum && v.Facts.VotesPresent > 0 && 2*(v.Facts.VotesPresent-1) <= v.Facts.Votes
 }

@@ -9,9 +9,12 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file says which commands would end the promise, and when a promotion would make a split brain.
+// This file predicts which commands would end the promise, and when a promotion would risk a split brain. The promise
+// is urbd's guarantee of one writer and no lost write. A volume has it while its nodes keep a record, their majority
+// agreement on the Primary. urbdadm checks these harms before it runs such a command.
 
-// endOfPromise is the harm of a step that ends the records of the volumes that fit. The reason has a %s for their names.
+// endOfPromise returns the harm of a step that ends the records of the volumes for which fits is true. reason has a %s
+// for their names.
 func endOfPromise(r *control.Resource, fits func(*volume) bool, reason, until string) []Harm {
 	var names []string
 	for i := range r.Devices {

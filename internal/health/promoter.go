@@ -10,7 +10,8 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file checks the service that "urbdadm service" has set up.
+// This file checks the service that "urbdadm service" has set up: the mounts, addresses and units that run on the
+// Primary. It goes by the status file of this node's promoter, the process that starts the service and fails it over.
 
 // Service is what a node has of a resource's service.
 type Service struct {

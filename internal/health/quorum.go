@@ -10,9 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
-// This file explains a volume's quorum. It counts no votes itself: the daemon's core reports the current quorum and the
-// effect of losing a node, package forecast computes what the options allow, and failover.go adds what the core cannot
-// know.
+// This file explains a volume's quorum for "urbdadm health". It counts no votes itself: the daemon reports the current
+// quorum and the effect of losing a node, package forecast computes what the options allow, and failover.go adds what
+// the daemon cannot know. A node's vote is a small file, and counts only while that can be written. A client is a node
+// that is meant to have no disk.
 
 // cannotStore reports whether a peer has failed to store its vote, or says that it would.
 func (v *volume) cannotStore(p peer) bool {
@@ -28,7 +29,8 @@ func (v *volume) nodesWithUnstoredVote() []string {
 	return names
 }
 
-// nodesWithLostVote names the voters in reach that have lost their vote, and have not been admitted again.
+// nodesWithLostVote names this node and the connected peers whose stored vote is gone, and that the other voters have
+// not accepted again yet.
 func (v *volume) nodesWithLostVote() []string {
 	names := v.names(func(p peer) bool { return p.Facts.VoteLost })
 	if v.Facts.VoteLost {

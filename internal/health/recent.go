@@ -11,7 +11,8 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file checks the recent performance and errors of disks and links, and reports what the daemon has logged.
+// This file reports slow disks, slow peers and lossy links from the daemon's recent measurements, and turns the
+// daemon's logged errors (package logbook) into findings. A finding is one problem with its risk and its remedy.
 
 const (
 	oftenSlow    = 3 // This many slow requests in a row are reported.

@@ -8,6 +8,9 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
+// This file reports a resync or an online verify with a peer for "urbdadm health": how far it is, and why it is paused,
+// stalled or slow.
+
 // isSource reports whether this node gives data to the peer in a resync, or is about to.
 func isSource(r genl.Repl) bool {
 	return r == genl.StartingSyncS || r == genl.WFBitMapS || r == genl.SyncSource || r == genl.PausedSyncS

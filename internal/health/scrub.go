@@ -11,7 +11,9 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file reports what the scrubs of a resource have found and when a scrub is overdue, and advises on repairs.
+// This file reports what the scrubs of a resource have found and when a scrub is overdue, and advises on repairs. A
+// scrub compares all disks block by block, and repairs what needs no decision. The blocks that it has "left" still
+// differ or cannot be read. A copy is outvoted if a majority of the disks has another content.
 
 // MaxScrubAge is how long a resource may go without a complete scrub. The timer runs once a month, and catches up on a
 // missed run within two weeks.

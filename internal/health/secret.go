@@ -6,7 +6,8 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file checks the authentication and encryption of the connections.
+// This file checks the authentication and encryption of the connections: a shared-secret that is weak or unchecked, a
+// peer that is accepted without proof, traffic in clear, and peer keys that could not be stored.
 
 func (j *checker) secrets() {
 	var public, unchecked, guessable, kernels, accepted, unknown, inClear []string

@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file explains the blocks in which a verify, or the daemon by itself, has found two disks to differ.
+// This file reports the blocks in which an online verify, or the daemon by itself, has found two disks to differ. urbd
+// stores such blocks apart from the resync bitmap, and keeps both versions until an administrator chooses one.
 
 // foundByVerify reports the blocks that a comparison has found to differ, which the daemon tracks separately from the
 // resync bitmap. The finding stays while the peer is disconnected. A scrub's finding replaces it, because a scrub has

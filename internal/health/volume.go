@@ -9,6 +9,11 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
+// This file has the types volume and peer, on which all checks of "urbdadm health" build, and the checks of one
+// volume's disks and I/O. Each check adds a finding, which is a problem with its risk and its remedy. A copy is good if
+// it is UpToDate and gets all writes. A node is in reach if it is this one or a connected peer, and a client is a node
+// that is meant to have no disk.
+
 // volume is a volume on this node, together with the same volume on all peers.
 type volume struct {
 	*control.Device

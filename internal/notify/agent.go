@@ -20,6 +20,10 @@ import (
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
+// This file is the node's side of "urbdadm notify". The command starts an agent, a short-lived process, on each node.
+// The agent stores the settings and starts the unit, the systemd service urbd-notify that polls health and sends the
+// alerts. A channel is one way to send them: mail, a URL or a program.
+
 // A step is an operation that the command asks a node's agent to perform.
 type step string
 

@@ -13,6 +13,9 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
+// This file is the command's side of "urbdadm notify". It asks an agent on each node to show, install, test or remove
+// the settings that say where alerts ("messages") go.
+
 // A Job is one command on all nodes.
 type Job struct {
 	Hosts    []string
@@ -178,8 +181,8 @@ func (j *Job) Test() error {
 	return nil
 }
 
-// Spread copies the settings from one of Hosts to the nodes in staying that lack them. A node gets them even if it
-// lacks sendmail or the program, so that its health reports this until it is fixed.
+// Spread finds the settings on any of j.Hosts, and copies them to each node in staying that has none. A node gets them
+// even if it lacks sendmail or the program, so that its health reports this until it is fixed.
 func (j *Job) Spread(staying []string) (err error) {
 	defer j.close()
 	for _, host := range j.Hosts {

@@ -27,7 +27,9 @@ import (
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
-// This file is the program of the unit urbd-notify.
+// This file is the program of the systemd unit urbd-notify. Each round runs "urbdadm health --json", and passes the
+// findings to package sender. A ledger records what is wrong and what has been sent about it. The nodes read each
+// other's ledgers through ssh, so that only one of them sends each alert.
 
 const (
 	healthTimeout = time.Minute

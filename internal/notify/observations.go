@@ -13,8 +13,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
-// This file converts findings into observations for package alerts. Each gets a topic that is the same on all nodes
-// that see the same cause.
+// This file converts the findings of "urbdadm health" into observations, the input of package alerts. Each observation
+// gets a topic, a key that is the same on all nodes that see the same cause, so that the nodes send one alert and not
+// one each.
 
 // These kinds are not those of a finding about a resource.
 const (

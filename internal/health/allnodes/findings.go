@@ -8,6 +8,10 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
+// This file merges the findings of all nodes for "urbdadm health --all-nodes", so that each cause is shown once. A
+// finding about a peer is second-hand, and is dropped if that peer reports the cause itself. Of several nodes' findings
+// with one cause, the most useful one is kept.
+
 // A Finding is one root cause, with the text of the first node that reports it.
 type Finding struct {
 	Resource string   `json:"resource,omitempty"` // It is empty for a finding about a node.

@@ -14,6 +14,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
+// This file compares the settings that have to be equal on all nodes, for "urbdadm health --all-nodes". Each node
+// reports its settings as named texts. A secret is reported only as a digest, with a salt that the asking node draws
+// anew for each run.
+
 const secretName = "shared-secret"
 
 // ServiceName is the setting that has the service. Its values are not shown, because the check may hold a password.

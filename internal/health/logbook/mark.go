@@ -2,13 +2,14 @@ package logbook
 
 import "github.com/rs/zerolog"
 
-// A Topic marks entries that health relates to a particular finding, or that are dropped when their cause is fixed.
+// A Topic says what a log line is about. Health uses it to attach the line to a matching problem, and the daemon uses
+// it to drop the entries whose cause has been fixed.
 type Topic string
 
 // The topics.
 const (
 	DiskError   Topic = "disk-error"   // A lower disk has failed a request.
-	Stranger    Topic = "stranger"     // A listener has turned away an address that no path has.
+	Stranger    Topic = "stranger"     // A connection has come from an address that is not configured for any peer, and was refused.
 	Handler     Topic = "handler"      // A handler could not be run, or has not fenced.
 	StateFile   Topic = "state-file"   // A file in /var/lib/urbd could not be written.
 	DamagedFile Topic = "damaged-file" // A stored file was refused, and the daemon has gone on without it.
@@ -27,7 +28,8 @@ type Mark struct {
 
 // The three weights.
 var (
-	// Shown makes no entry, because health detects the problem from the daemon's state for as long as it lasts.
+	// Shown is for a problem that health already shows from the daemon's state, for as long as it lasts. The line makes
+	// no entry in the Book.
 	Shown = Mark{weight: "shown"}
 	// Note is listed, but does not affect the level: no copy and no service is at risk, or health detects the remaining
 	// problem itself.

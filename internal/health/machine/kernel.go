@@ -9,6 +9,9 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
+// This file checks the kernel for "urbdadm doctor": whether it is known to crash with ublk, whether it has the ublk
+// driver, and whether udev has urbd's rules.
+
 // OverrideVariable, set to 1 in the daemon's environment, lets it add ublk devices on any kernel.
 const OverrideVariable = "URBD_ALLOW_UNSAFE_KERNEL"
 
@@ -60,7 +63,8 @@ func (m Machine) OffersUblk() bool {
 	return m.hasUblk() || strings.Contains(m.read("lib/modules/"+m.Release+"/modules.dep"), "/ublk_drv.ko")
 }
 
-// Ublk checks that so many volumes can be block devices. hasDaemon says that the daemon runs already.
+// Ublk checks that the kernel can provide the given number of volumes as block devices. hasDaemon is true if the daemon
+// is running already.
 func (m Machine) Ublk(volumes int, hasDaemon bool) Finding {
 	const withoutIt = " Volumes are served as NBD sockets, not as block devices."
 	f := Finding{Check: "ublk"}

@@ -15,6 +15,10 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
+// This file checks, for "urbdadm doctor", whether LVM could see a physical volume through the lower disk of a
+// replicated volume. It evaluates LVM's filters and devices file itself, and suggests the lines that would hide the
+// disk.
+
 // A LowerDisk is a disk below a volume.
 type LowerDisk struct {
 	Names          []string `json:"Names"`          // The path that the configuration gives, and what it links to.

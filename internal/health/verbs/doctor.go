@@ -25,6 +25,10 @@ import (
 	"github.com/urbd/urbd/transport/ktls"
 )
 
+// This file implements "urbdadm doctor", which checks whether this machine and its configuration are fit to run the
+// resources: the kernel, the ports, the certificates, the lower disks and the folder of the quorum votes. Unlike
+// "urbdadm health", it needs no running daemon.
+
 var doctorVerb = verb.Verb{Name: "doctor", Usage: verb.CheckedResources, Run: run(command.doctor), Example: "doctor",
 	Options: []verb.Option{{Name: "json", Arg: getopt.Optional, Help: "Print the findings as JSON."}},
 	Help:    "check this machine, and say how to fix what is wrong; exit code 0 is OK, 1 a warning, 2 critical"}

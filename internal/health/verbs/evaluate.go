@@ -26,7 +26,9 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-// This file gathers the input for package health, and checks what concerns the node as a whole.
+// This file gathers the input of "urbdadm health" from the daemon, the configuration and systemd, and passes each
+// resource to health.Evaluate. It also checks what concerns the node as a whole, such as a daemon that does not answer
+// or a resource that is not up.
 
 // An evaluation is one run of the health checks on this node.
 type evaluation struct {
@@ -35,7 +37,8 @@ type evaluation struct {
 	starting map[string]bool // The units that systemd has not finished starting.
 }
 
-// evaluate returns this node's report on the named resources, or on all. With a salt it adds their settings.
+// evaluate returns this node's report on the named resources, or on all. With a salt it adds their settings for
+// --all-nodes, with the secrets as salted digests.
 func (c command) evaluate(names []string, salt string) health.NodeReport {
 	answer := c.evaluateResources(names, salt)
 	problems := notifyfile.Problems()
@@ -286,7 +289,8 @@ func serviceText(resource string) string {
 	return string(text)
 }
 
-// configuresPromise reports whether the configuration of a resource asks for the promise.
+// configuresPromise reports whether the configuration asks for urbd's guarantee against split brain and lost writes, by
+// "quorum majority" and protocol C.
 func configuresPromise(t verb.Local) bool {
 	if t.Res == nil {
 		return false

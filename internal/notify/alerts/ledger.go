@@ -6,6 +6,11 @@ import (
 	"slices"
 )
 
+// This file has the Ledger, which decides when an alert is due on one channel, such as mail. It has an entry for each
+// topic, which is the key of one problem. An entry tracks the problem's episode, the period in which it is present, and
+// the last message that was delivered about it. A message is due when the two disagree. A finding is confirmed once a
+// second poll has seen it.
+
 // Level says how bad a finding is. Its numbers are those of health.Level.
 type Level int
 
@@ -66,7 +71,9 @@ type entry struct {
 	Count    int     `json:"count,omitzero"`  // Of the last event.
 	IsHidden bool    `json:"hidden,omitzero"` // The last poll could not tell whether the finding is present.
 
-	Any      episode `json:"any"`
+	// The episode of the finding at any level.
+	Any episode `json:"any"`
+	// The episode in which it is critical.
 	Critical episode `json:"critical,omitzero"`
 
 	Pending   Level      `json:"owed,omitzero"` // The worst confirmed level that has not been delivered yet.

@@ -6,7 +6,10 @@ import (
 	"slices"
 )
 
-// This file implements rules 4 to 6 of the package comment, by which several nodes send only one message.
+// This file keeps several nodes from sending the same alert. Each node has a ledger of what is wrong and what was sent,
+// and reads those of its peers before it sends. It drops an alert that a peer has delivered, and waits for a limited
+// time if a peer whose name sorts first is about to send it. It reports the end of a finding only when no peer still
+// has it. These are rules 4 to 6 of the package comment.
 
 // A Peer is another node whose unit is running and has answered.
 type Peer struct {

@@ -11,7 +11,8 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
-// This file has what each kind of receiver needs in order to show a message, and to show it as plain text.
+// This file formats an alert for each kind of receiver behind a URL, such as Slack or ntfy. Each format keeps within
+// the receiver's size limit, and escapes its markup, so that text from a finding cannot become a link or a mention.
 
 // knownURLs are matched against HOST/PATH?QUERY without a port. The first one that fits gives the default format.
 var knownURLs = []struct {

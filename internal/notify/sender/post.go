@@ -16,6 +16,9 @@ import (
 	"github.com/urbd/urbd/internal/notify/notifyfile"
 )
 
+// This file posts a message to the configured URL, directly or through a proxy. The URL may contain a token, so no
+// error may quote any part of it.
+
 // answerLimit is how many bytes of a receiver's answer are read.
 const answerLimit = 16 << 10
 

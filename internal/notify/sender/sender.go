@@ -21,6 +21,11 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file has the Sender's round: record a poll, send what is due, and save the state. Each channel (mail, a URL or a
+// program) has a ledger of what is wrong and what was sent. The ledgers of the other nodes are fetched before sending,
+// so that only one node sends each alert. A heartbeat is a message without news, for a receiver such as Healthchecks
+// that raises an alarm when nothing arrives.
+
 // DefaultPeriod is the interval between two polls.
 const DefaultPeriod = 15 * time.Second
 
@@ -29,8 +34,8 @@ type State struct {
 	Ledgers map[string]*alerts.Ledger `json:"ledgers"`
 }
 
-// StateFile is how a State is stored. It is private, because the keys are digests of the URL, and the findings may
-// quote the journal.
+// StateFile is how a State is stored. Only its owner may read it, because a channel's key is a digest of the secret
+// URL, and the findings may quote the journal.
 var StateFile = stored.Kind{IsPrivate: true, Limit: stored.LargeLimit, Next: "It is written again. What is wrong is told once more"}
 
 // A Peer is the State of another node, with the dates shifted to this machine's clock.
@@ -45,7 +50,8 @@ type Sender struct {
 	Period time.Duration
 	Path   string // The file in which the state survives a reboot.
 	Log    zerolog.Logger
-	// Ask returns the other nodes that answer. While all is well, it is called only for a heartbeat. It may be nil.
+	// Ask fetches the states of the other nodes that answer. It is called only while a finding or a heartbeat needs
+	// them. It may be nil.
 	Ask func(context.Context) []Peer
 	// Show publishes the encoded state for the other nodes whenever it has changed. It may be nil.
 	Show func(state []byte) error
@@ -58,7 +64,7 @@ type Sender struct {
 	heartbeatAt alerts.Time // When the next heartbeat is due. At most one channel needs heartbeats.
 }
 
-// Now returns the date as a ledger has it.
+// Now returns the present time in the unit of a ledger, milliseconds since 1970.
 func Now() alerts.Time { return alerts.Time(time.Now().UnixMilli()) }
 
 // Load reads the state from the first of the files that can be used.
@@ -139,8 +145,8 @@ func (t *Sender) otherChannelFailures(own Channel, channels []Channel) (observat
 	return observations
 }
 
-// deliver sends what is due on one channel. It uses the time of the poll as now, so that nothing becomes due about
-// which the peers were not asked.
+// deliver sends what is due on one channel. now is the time of the poll, and not the present, so that no alert becomes
+// due after the peers were asked.
 func (t *Sender) deliver(ctx context.Context, now alerts.Time, w Channel, peers []Peer) {
 	l := t.state.Ledgers[w.key]
 	var others []alerts.Peer

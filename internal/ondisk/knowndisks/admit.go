@@ -14,6 +14,11 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
+// This file decides, before each attach, whether a disk is the right one for its volume. It compares the disk with this
+// node's notes, the small files that say which disk each volume had last. A note has the stamp, which is the device
+// UUID in the meta data, and the identity, which is a lasting name of the disk such as its WWID. It may also have
+// samples, which are checksums of a few blocks. A clone has the stamp of its origin, but another identity.
+
 // A Candidate is a disk that is about to be attached to a volume.
 type Candidate struct {
 	Volume Volume
@@ -141,8 +146,8 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 	if j.previous != nil {
 		now.Written = j.previous.Written
 	}
-	// A clone gets a stamp of its own. So do meta data above another data disk: if the note cannot be rewritten,
-	// the old one must not refuse that disk later.
+	// A clone gets a stamp of its own. Meta data that now serve another data disk get one too, so that the old note
+	// cannot refuse that disk later if the note cannot be rewritten.
 	hasOtherData := j.previous != nil && now.External && j.previous.Data.compare(now.Data) == different
 	if wasAccepted && j.previous != nil { // They are the same meta data, and the record of a restore knows them by their stamp.
 		now.Stamp, wasAccepted = j.previous.Stamp, false

@@ -17,6 +17,10 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
+// This file stores the notes, one small JSON file for each volume, which say which disk the volume had last. The stamp
+// is the device UUID in that disk's meta data. When a disk is detached, its note gets samples, which are checksums of a
+// few blocks, so that the next attach can tell whether something else has written to it.
+
 // Volume names a volume. The node id is part of the name because several daemons of a test may share the folder.
 type Volume struct {
 	Resource       string

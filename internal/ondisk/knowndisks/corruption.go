@@ -7,8 +7,10 @@ import (
 	"github.com/urbd/urbd/replication/checksum"
 )
 
-// This file tells one corrupt block from the writes of a direct mount. The disk's checksums name the blocks that have
-// changed, and they keep such a block from being served after the attach.
+// This file tells one corrupt block from the writes of a direct mount. An attach has found that some samples, the
+// checksums of a few blocks from the last detach, no longer match. The disk's own stored checksums then show which
+// blocks have changed. A single one that is no superblock counts as corruption, and those checksums keep it from being
+// served after the attach.
 
 // extent is the range of a sample, in bytes.
 type extent struct{ from, end uint64 }

@@ -11,6 +11,9 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
+// This file finds the identity of a disk: the names that it keeps when its device name changes, and that a clone does
+// not inherit, such as a WWID or a partition UUID. They come from sysfs, or from the inode of a file.
+
 // Identity holds the lasting names of a disk by their kind, such as "wwid". It is empty if the disk has none.
 type Identity map[string]string
 

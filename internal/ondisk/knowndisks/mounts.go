@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file finds signs that a lower disk was mounted directly. They count only where there are no samples, as after a crash.
+// This file finds signs that a lower disk was mounted directly, which bypasses replication. They count only if the
+// volume's note has no samples, the block checksums that an orderly detach leaves. That is the case after a crash.
 
 // The two tables of mounts have the same format.
 const (

@@ -12,6 +12,10 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
+// This file takes and compares samples, which are checksums of a few blocks of a data disk. They are taken when the
+// disk is detached, and compared at the next attach to detect another disk or foreign writes. They are valid only while
+// the meta data are unchanged too, so their state is noted with them.
+
 const (
 	sampleBytes   = 4096
 	spreadSamples = 16 // They lie at equal distances, from the first block on.
@@ -33,7 +37,7 @@ type contents struct {
 	Use   use      `json:"Use"`
 }
 
-// use completes metaState.
+// use is the part of the meta data's state that release 0.4 did not note in metaState.
 type use struct {
 	Sectors uint64 `json:"Sectors"`
 	// IsOfPrimary tells a snapshot of a Primary without peers from the meta data that 'down' has left.

@@ -6,8 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file refuses the volume's own disk if something has written to it while urbd did not have it. No bitmap has
-// those writes, so the disk would differ from its peers for good.
+// This file refuses the volume's own disk if something has written to it while it was not attached. No bitmap has those
+// writes, so the disk would differ from its peers for good. The evidence is in the volume's note: samples, which are
+// checksums of a few blocks from the last detach, or else signs of a direct mount.
 
 // hasFinalSamples reports whether a note has samples that no DRBD or urbd can have outdated. Every attach by urbd drops the
 // samples. Kernel DRBD knows nothing of them, and may leave the state of the meta data as it is, but it clears LastUsedByUrbd.

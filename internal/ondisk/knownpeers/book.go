@@ -16,6 +16,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file stores the public keys that a resource has pinned for its peers, much like ssh's known_hosts. A peer's
+// first key is remembered, and another one is refused until an administrator accepts it. If the file cannot be read,
+// all keys count as lost, and every peer is refused.
+
 var bookFile = stored.Kind{Next: "Make sure that each peer is the right machine, and run 'urbdadm accept-peer' for it"}
 
 type entry struct {
@@ -24,6 +28,7 @@ type entry struct {
 	Key    []byte `json:"key"`
 }
 
+// pages is the content of the book's file.
 type pages struct {
 	Peers        []entry `json:"peers"`
 	WaivesSecret bool    `json:"excuses_secret,omitempty"`

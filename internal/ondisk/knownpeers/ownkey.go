@@ -15,6 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file has this node's private key, by which its peers recognise it. The key is created on first use, and is used
+// only once it is stored durably. All file access runs in the background, because the file system may hang.
+
 // fileTimeout is how long anybody waits for a file, because a file system may hang.
 const fileTimeout = 2 * time.Second
 
