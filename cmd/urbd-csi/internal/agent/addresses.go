@@ -16,6 +16,10 @@ import (
 	"github.com/urbd/urbd/internal/provision/confedit"
 )
 
+// This file updates a volume's configuration when the IP address of a member, one of the volume's nodes, has changed.
+// The controller writes the new address into the volume's record, which is its definition. Upkeep then calls
+// followAddresses before it runs "urbdadm adjust".
+
 // addressesOf returns the addresses of a volume's members by their hosts. v may be nil.
 func addressesOf(v *volume.Volume) map[string]netip.Addr {
 	all := map[string]netip.Addr{}
@@ -50,8 +54,9 @@ func readConfig(id string) (confedit.File, error) {
 	return confedit.File{Text: string(text), Resource: id}, err
 }
 
-// writeAddresses gives a volume's configuration the addresses of its record. Peers prove who they are by the secret, so the
-// nodes may do this in any order. apply could not, because it needs the connections that the new addresses are to bring back.
+// writeAddresses writes the members' addresses into a volume's configuration file. Peers authenticate by the secret, so
+// the nodes may do this in any order. "urbdadm apply" cannot do it, because it needs the connections that only the new
+// addresses bring back.
 func writeAddresses(id string, addresses map[string]netip.Addr) error {
 	file, err := readConfig(id)
 	if err != nil {

@@ -13,7 +13,7 @@
 // agent.go has the type Agent and its options. pool.go has the files, and poolmark.go notices a pool that is not mounted.
 // logical.go has the logical volumes, and lvm.go runs LVM.
 //
-// The record of a volume is the first thing that a node gets and the last that it loses. So a disk
+// The record of a volume (its volume.Volume) is the first thing that a node gets and the last that it loses. So a disk
 // without a record holds data whose record is lost, and is never formatted.
 package agent
 
@@ -59,15 +59,15 @@ type Agent struct {
 
 	marking   sync.Mutex // It is held while the pool is compared with its note.
 	measuring sync.Mutex // It keeps an old measurement of the volume groups from replacing a later one.
-	refusals  sync.Map   // The last failure to mount, as a refusal, by the volume's id.
+	refusals  sync.Map   // refusals has the last failure to mount each volume, as a refusal, by the volume's id.
 	ungrown   sync.Map   // The error of the last try to grow a mounted file system, by the volume's id.
 	jobs      sync.Map   // A *job by the key of its task.
 	zeroings  sync.Map   // A *zeroing by the volume's id.
 
 	mu       sync.Mutex
-	groups   map[string]int64 // Their free bytes. The map is replaced, and never changed.
-	sectors  map[string]int   // The same for their sector sizes.
-	sessions map[string]int   // For each volume, how many runs of init or apply are at work.
+	groups   map[string]int64 // The free bytes of each volume group. The map is replaced, and never changed.
+	sectors  map[string]int   // The sector size of each volume group. This map too is only replaced.
+	sessions map[string]int   // For each volume, how many runs of "urbdadm init" or "apply" are connected.
 }
 
 // New prepares the node's folders.

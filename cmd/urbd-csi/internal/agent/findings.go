@@ -18,7 +18,9 @@ import (
 	"github.com/urbd/urbd/internal/proc/program"
 )
 
-// This file asks urbd how the volumes are. The agent adds only what urbd cannot know: the pool and the file systems.
+// This file collects a node's findings, the problems of its volumes, for the controller and the kubelet. Most come from
+// "urbdadm health". The agent adds what urbd cannot know: failed mounts, broken file systems, and a full pool, which is
+// the folder of the disks' files.
 
 // refusalLasts is how long a failed mount counts. The kubelet tries again within two minutes while a pod waits.
 const refusalLasts = 3 * time.Minute
@@ -29,7 +31,7 @@ type refusal struct {
 	at  time.Time
 }
 
-// noteMount remembers how a try to give a pod a volume has ended, and returns err.
+// noteMount records the result of an attempt to mount a volume for a pod, and returns err.
 func (a *Agent) noteMount(id string, err error) error {
 	a.refusals.Delete(id)
 	if err != nil && volume.IsID(id) && held(id) != nil {
@@ -48,7 +50,8 @@ func (a *Agent) grow(ctx context.Context, id string, m *mountinfo.Info) error {
 	return err
 }
 
-// ask reads the JSON of a command of urbdadm whose exit code is a part of its answer.
+// ask runs urbdadm with --json, and decodes the output into into. A nonzero exit code is no error if the output is
+// valid.
 func ask(ctx context.Context, into any, args ...string) error {
 	var said strings.Builder
 	c := exec.CommandContext(ctx, "urbdadm", append(args, "--json")...)
@@ -104,6 +107,8 @@ func (a *Agent) checkHealth(ctx context.Context, ids ...string) (*volume.Finding
 	return f, nil
 }
 
+// ownFindings returns the findings that the agent adds to urbd's: a recent failure to mount, and a pool that is too
+// full.
 func (a *Agent) ownFindings(id string) (found []volume.Finding) {
 	if last, has := a.refusals.Load(id); has && time.Since(last.(refusal).at) < refusalLasts {
 		found = append(found, volume.Finding{Kind: volume.NotMounted, Level: health.Critical, Reason: "Its pod does not get it: " + program.OneLine(status.Convert(last.(refusal).err).Message()) + "."})

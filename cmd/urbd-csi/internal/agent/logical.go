@@ -18,11 +18,13 @@ import (
 	"github.com/urbd/urbd/internal/atomicfile"
 )
 
-// This file has the disks that are logical volumes. The pool has a link to each in place of a file.
+// This file has the disks that are logical volumes of LVM. The pool, the folder of the node's disks, has a link to each
+// in place of a file.
 //
-// The extents of a volume group still hold the data and the meta data of earlier volumes, and the daemon reads the end
-// of a disk as soon as that has grown. So a disk gets only extents that have been zeroed, as parts of a scratch volume.
-// An interrupted step leaves at most that scratch volume behind, and begins anew.
+// Free extents of a volume group still hold the data and the meta data of earlier volumes, and the daemon reads the end
+// of a disk as soon as the disk has grown. So new extents are first zeroed in a temporary "scratch" logical volume,
+// which then becomes the disk or is appended to it. An interrupted step leaves at most that scratch volume behind, and
+// starts over.
 
 const (
 	// zeroingTimeout is how long a request waits for the zeroing. The request holds the volume's lock, which a pod may
@@ -50,7 +52,8 @@ func deviceSize(number uint64) int64 {
 	return sectors << 9
 }
 
-// logicalVolumes returns the sizes of those in a group that the agent may use.
+// logicalVolumes returns the sizes of a group's logical volumes, by name. It refuses a group that the agent may not
+// use.
 func (a *Agent) logicalVolumes(ctx context.Context, group string) (map[string]int64, error) {
 	if !slices.Contains(a.Groups, group) {
 		return nil, fmt.Errorf("the volume group %s is not among the chart's csi.volumeGroups. Add it there", group)
@@ -58,7 +61,7 @@ func (a *Agent) logicalVolumes(ctx context.Context, group string) (map[string]in
 	return sizesOf(ctx, "lvs", "lv_name,lv_size", group)
 }
 
-// checkNew refuses a new volume whose disk has outlasted an installation of the node.
+// checkNew refuses to create a volume whose logical volume exists already, as it may after the node was installed anew.
 func (a *Agent) checkNew(ctx context.Context, v *volume.Volume) error {
 	sizes, err := a.logicalVolumes(ctx, v.Group)
 	if sizes[logicalName(v.ID)] > 0 {
@@ -67,7 +70,7 @@ func (a *Agent) checkNew(ctx context.Context, v *volume.Volume) error {
 	return err
 }
 
-// activate is for a node that does not activate its logical volumes at boot.
+// activate activates a volume's logical volume if its device is missing, because some nodes do not do that at boot.
 func activate(ctx context.Context, id string) error {
 	group := linkedGroup(id)
 	if _, err := os.Stat(volume.DiskOf(id)); err == nil || group == "" {
@@ -77,7 +80,8 @@ func activate(ctx context.Context, id string) error {
 	return err
 }
 
-// provideLogical makes a volume's disk, or enlarges it. It fails while that is under way.
+// provideLogical makes a volume's disk, or enlarges it. It returns an error while the zeroing still runs, and the
+// caller repeats it.
 func (a *Agent) provideLogical(ctx context.Context, v *volume.Volume, size int64) error {
 	sizes, err := a.logicalVolumes(ctx, v.Group)
 	if err != nil {
@@ -130,7 +134,8 @@ func moveExtents(ctx context.Context, from, to string) error {
 	return err
 }
 
-// A zeroing outlasts the request that has begun it, because it may take hours.
+// A zeroing is the background job that zeroes a scratch volume. It outlasts the request that began it, because it may
+// take hours.
 type zeroing struct {
 	stop context.CancelFunc
 	done chan struct{}
@@ -172,7 +177,7 @@ func (a *Agent) zeroingOf(id string) *zeroing {
 	return z
 }
 
-// isRunning accepts nil.
+// isRunning reports whether the zeroing has yet to end. z may be nil.
 func (z *zeroing) isRunning() bool {
 	if z == nil {
 		return false
@@ -185,6 +190,7 @@ func (z *zeroing) isRunning() bool {
 	}
 }
 
+// dropScratch stops the zeroing of a volume, and removes its scratch volume if that exists.
 func (a *Agent) dropScratch(ctx context.Context, id, scratch string, exists bool) (err error) {
 	if z := a.zeroingOf(id); z != nil {
 		z.stop()

@@ -16,6 +16,9 @@ import (
 	"github.com/urbd/urbd/internal/proc/program"
 )
 
+// This file runs LVM's commands for logical.go. They run in the node's own mount namespace, and not in the agent's
+// container.
+
 const lvmTimeout = time.Minute
 
 // lvm runs the node's own LVM, with its configuration, locks and udev, and returns the output.
@@ -37,7 +40,8 @@ func runLVM(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// globalFilter is that of the node without urbd's devices. LVM would wait for one that has no quorum.
+// globalFilter returns the node's global_filter, extended to reject urbd's devices. LVM would hang on a device without
+// quorum.
 var globalFilter = sync.OnceValue(func() string {
 	const ours = `["r|^/dev/ublkb|"`
 	text, _ := runLVM(context.Background(), "lvmconfig", "--typeconfig", "current", "devices/global_filter") // It fails if there is none.
@@ -100,7 +104,7 @@ func groupSectors(ctx context.Context) (map[string]int, error) {
 	disks, err := listLVM(ctx, "pvs", "vg_name,pv_major,pv_minor")
 	sectors := map[string]int{}
 	for _, row := range disks {
-		for _, queue := range []string{"queue", "../queue"} { // A partition has that of its disk.
+		for _, queue := range []string{"queue", "../queue"} { // A partition uses the queue of its whole disk.
 			text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%s:%s/%s/logical_block_size", row[1], row[2], queue))
 			size, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 			sectors[row[0]] = max(sectors[row[0]], size)

@@ -18,7 +18,12 @@ import (
 	witnesslink "github.com/urbd/urbd/internal/witness/link"
 )
 
-// Do carries out a request of the controller. One that a later request has overtaken is refused.
+// This file carries out the controller's requests (link.Verb) on a member, which is a node of a volume. Each request
+// brings the volume's record: its definition, with its members, its phase and a generation that rises with each change.
+// The node stores the record beside the disk. In the handlers, v is the record of the request, and c is what the node
+// has now, or nil. Every request may be repeated.
+
+// Do carries out a request of the controller. It refuses a request whose record is older than the stored one.
 func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error {
 	do, isKnown := map[link.Verb]func(context.Context, *volume.Volume, *volume.Copy) error{
 		link.Keep: a.keep, link.Format: a.format, link.Rejoin: a.rejoin,
@@ -54,6 +59,7 @@ func checkNotStale(v *volume.Volume, c *volume.Copy) error {
 	return nil
 }
 
+// keep stores the record, and makes or enlarges the disk if this node is to have one.
 func (a *Agent) keep(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
 	if v.Member(a.Node) == nil || v.Phase == volume.Deleting {
 		return fmt.Errorf("this node is no member of %s", v.ID)
@@ -101,7 +107,8 @@ func (a *Agent) format(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	return a.writeFirst(ctx, v, func() error { return a.makeFileSystem(ctx, v) })
 }
 
-// rejoin does for a new volume what Upkeep does for one that is ready. Only the controller knows that init has ended.
+// rejoin brings up a volume that is still being created, after a reboot. Upkeep brings up only ready volumes, because
+// only the controller knows whether "urbdadm init" has ended.
 func (a *Agent) rejoin(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
 	if c == nil || !c.IsConfigured || v.Phase != volume.Creating {
 		return fmt.Errorf("%s is not being created on this node", v.ID)
@@ -122,7 +129,8 @@ func retryFor(ctx context.Context, timeout time.Duration, step func() error) err
 	return retry(ctx, step)
 }
 
-// writeFirst has write give a new volume its content. It leaves all disks equal, and no Primary.
+// writeFirst promotes this node, calls write to give a new volume its content, waits until all disks have it, and
+// demotes the node.
 func (a *Agent) writeFirst(ctx context.Context, v *volume.Volume, write func() error) error {
 	err := retryFor(ctx, firstCopyTimeout, func() error { return promote(ctx, v.ID) })
 	if err == nil {
@@ -148,7 +156,7 @@ func (a *Agent) makeFileSystem(ctx context.Context, v *volume.Volume) error {
 	return program.Run(ctx, "mkfs.ext4", "-q", "-F", "-b4096", "-m0", "-Enodiscard", device)
 }
 
-// checkCopies fails until the first copy has ended.
+// checkCopies returns an error until all disks of a new volume are UpToDate.
 func checkCopies(v *volume.Volume) error {
 	r, err := running(v.ID)
 	if err != nil {
@@ -163,6 +171,7 @@ func checkCopies(v *volume.Volume) error {
 	return nil
 }
 
+// trim removes the disk of a node that has become the tie-breaker, a member without a disk.
 func (a *Agent) trim(ctx context.Context, v *volume.Volume, _ *volume.Copy) error {
 	r, err := running(v.ID)
 	if err != nil {
@@ -174,6 +183,8 @@ func (a *Agent) trim(ctx context.Context, v *volume.Volume, _ *volume.Copy) erro
 	return a.removeDisk(ctx, v)
 }
 
+// remove deletes the resource, the disk and the record from this node. It refuses while the node is a member of a ready
+// volume, or a pod uses the volume here.
 func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
 	switch {
 	case c == nil:
@@ -212,8 +223,8 @@ func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	return removeFile(volume.RecordOf(v.ID))
 }
 
-// destroy removes the resource from this node. At the end of a volume each member tells the witness, because the last of
-// them has registered the resource there again.
+// destroy removes the resource from this node. When the whole volume is deleted, each member asks the witness to forget
+// it, because a member that is still up registers the resource there again.
 func (a *Agent) destroy(ctx context.Context, v *volume.Volume) error {
 	file, err := readConfig(v.ID)
 	if err == nil {
@@ -227,6 +238,7 @@ func (a *Agent) destroy(ctx context.Context, v *volume.Volume) error {
 	return err
 }
 
+// dismiss asks the witness to forget the resource.
 func dismiss(ctx context.Context, w *confedit.Witness) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // The witness may be gone.
 	defer cancel()
@@ -270,6 +282,7 @@ func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 	}
 }
 
+// countSessions adds more to the number of a volume's runs of init or apply, and returns the new number.
 func (a *Agent) countSessions(id string, more int) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -19,6 +19,9 @@ import (
 	"github.com/urbd/urbd/internal/proc/program"
 )
 
+// This file has the steps from which node.go builds CSI's calls: it promotes and demotes the node, finds a volume's
+// block device, and checks, unmounts and grows its file system. A volume is "staged" on the node that is its Primary.
+
 // promote makes this node Primary, if a majority lets it.
 func promote(ctx context.Context, id string) error {
 	r, err := running(id)
@@ -42,7 +45,7 @@ func promote(ctx context.Context, id string) error {
 	return adm(ctx, "primary", id)
 }
 
-// release demotes this node. Somebody may have the device open for a moment, as udev does.
+// release demotes this node. It retries for a while, because udev may have the device open for a moment.
 func (a *Agent) release(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -118,6 +121,7 @@ func mountAt(path string) (*mountinfo.Info, error) {
 	return found[0], nil
 }
 
+// unmount removes all mounts that are stacked at a path.
 func (a *Agent) unmount(path string) error {
 	for {
 		if m, err := mountAt(path); m == nil {
@@ -163,6 +167,7 @@ func growFileSystem(ctx context.Context, m *mountinfo.Info) error {
 	return program.Run(ctx, "resize2fs", m.Source)
 }
 
+// fillsDevice reports whether the file system on a device is known to have the device's size.
 func fillsDevice(path string) bool {
 	device, err := os.Open(path)
 	if err != nil {

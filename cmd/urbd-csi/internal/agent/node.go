@@ -23,6 +23,10 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
+// This file has CSI's node service, which the kubelet calls. To stage a volume is to promote this node and mount the
+// file system once, at the staging path. To publish it is to bind that mount, or the raw device, into a pod. Only
+// volumes whose record on this node says that they are formatted ("ready") are served.
+
 // stageTimeout is how long a call waits for the promotion. It retries by itself, because the kubelet's retries back
 // off.
 const stageTimeout = 30 * time.Second
@@ -88,7 +92,7 @@ func (a NodeService) NodeStageVolume(ctx context.Context, q *csi.NodeStageVolume
 	return &csi.NodeStageVolumeResponse{}, a.noteMount(q.VolumeId, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error { return nil }))
 }
 
-// whenStaged stages a volume unless it is staged, and calls then under the same lock.
+// whenStaged stages a volume unless it is staged already, and then calls the function then, under the same lock.
 func (a *Agent) whenStaged(ctx context.Context, id, path string, use *csi.VolumeCapability, then func() error) error {
 	v, err := readyRecord(id)
 	if err != nil {
@@ -117,6 +121,8 @@ func (a *Agent) whenStaged(ctx context.Context, id, path string, use *csi.Volume
 	return cmp.Or(err, request.Later(result))
 }
 
+// becomePrimary promotes this node. It first removes a stale mount at the staging path, and grows the volume if that is
+// pending.
 func (a *Agent) becomePrimary(ctx context.Context, v *volume.Volume, path string) error {
 	r, err := running(v.ID)
 	if err != nil {
@@ -126,7 +132,7 @@ func (a *Agent) becomePrimary(ctx context.Context, v *volume.Volume, path string
 	if c.IsPrimary {
 		return nil
 	}
-	// What is mounted here has seen data that another Primary has changed since.
+	// A mount that is left from an earlier promotion may have cached data that another Primary has changed since.
 	if m, err := mountAt(path); err != nil {
 		return err
 	} else if m != nil {
@@ -138,7 +144,7 @@ func (a *Agent) becomePrimary(ctx context.Context, v *volume.Volume, path string
 		return fmt.Errorf("a pod from before the fail-over still has %s open on this node. End it", v.ID)
 	}
 	if c.MayPromote && c.Size < v.Size { // A kernel before 6.16 can grow the volume only now.
-		// The pool has given zeroes. A pod should not wait for a second pass over a logical volume.
+		// --keep-data skips the zeroing, because the agent has zeroed the new space already.
 		if err := adm(ctx, "resize", v.ID, "--keep-data"); err != nil {
 			a.log.Warn().Str("volume", v.ID).Err(err).Msg("the volume keeps its size for now")
 		}
@@ -146,7 +152,8 @@ func (a *Agent) becomePrimary(ctx context.Context, v *volume.Volume, path string
 	return promote(context.WithoutCancel(ctx), v.ID)
 }
 
-// mountStaging mounts the file system of a Primary. If it fails, it lets other nodes have the volume. how is nil for a raw device.
+// mountStaging mounts the file system on a Primary. If that fails, it demotes the node, so that others can have the
+// volume. how is nil for a raw device.
 func (a *Agent) mountStaging(ctx context.Context, v *volume.Volume, path string, how *csi.VolumeCapability_MountVolume) error {
 	if m, err := mountAt(path); m != nil || err != nil || how == nil {
 		return err
@@ -178,7 +185,8 @@ func (a NodeService) NodeUnstageVolume(ctx context.Context, q *csi.NodeUnstageVo
 	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.StagingTargetPath)); err != nil {
 		return nil, err
 	}
-	// An unmount waits while the node has no quorum, and the request that ends the wait needs the lock.
+	// The first unmount runs without the lock. It hangs while the node has no quorum, and the request that ends the
+	// hang needs the lock.
 	if err := a.unmount(q.StagingTargetPath); err != nil || !volume.IsID(q.VolumeId) {
 		return &csi.NodeUnstageVolumeResponse{}, request.Later(err)
 	}
@@ -228,7 +236,7 @@ func (a *Agent) publish(ctx context.Context, q *csi.NodePublishVolumeRequest) er
 	case err != nil:
 		return err
 	case m != nil && isReadOnly(q) && !slices.Contains(strings.Split(m.Options, ","), "ro"):
-		if err := a.unmount(q.TargetPath); err != nil { // A bind is made read-only in a second step, which has not come.
+		if err := a.unmount(q.TargetPath); err != nil { // An earlier call was interrupted before it made the bind mount read-only.
 			return err
 		}
 	case m != nil:
@@ -324,7 +332,7 @@ func published(id, path string) (*volume.Copy, *mountinfo.Info, error) {
 	return c, m, nil
 }
 
-// isRaw reports whether a mount is that of a device's node.
+// isRaw reports whether a mount binds a raw device, and not a file system.
 func isRaw(m *mountinfo.Info) bool {
 	info, err := os.Stat(m.Mountpoint)
 	return err == nil && !info.IsDir()

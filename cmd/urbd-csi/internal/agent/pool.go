@@ -19,6 +19,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file manages the pool, the folder that has two files for each volume of this node: the disk, and the record,
+// which is the volume's definition. Disk files are allocated in full, so that a write to a volume never fails for lack
+// of space.
+
 var records = stored.Kind{Next: "The controller writes it again while the other nodes have the volume", IsIndented: true, IsPrivate: true}
 
 func configOf(id string) string { return resourceDir + "/" + id + ".res" }
@@ -34,8 +38,8 @@ func heldIDs() (ids []string, err error) {
 	return slices.Compact(ids), err
 }
 
-// held returns what the files say of a volume, or nil if the node has none of them. A file that cannot be examined
-// counts as present.
+// held returns what this node's files (record, disk and configuration) say of a volume, or nil if it has none of them.
+// A file that cannot be examined counts as present.
 func held(id string) *volume.Copy {
 	c := &volume.Copy{Record: &volume.Volume{}}
 	recordErr := records.Read(volume.RecordOf(id), c.Record)
@@ -74,6 +78,7 @@ func (a *Agent) free(ids []string) (int64, error) {
 	return free, nil
 }
 
+// holesOf returns how many bytes of a volume's disk file are not allocated.
 func holesOf(id string) int64 {
 	var disk unix.Stat_t
 	if unix.Stat(volume.DiskOf(id), &disk) != nil {
@@ -82,7 +87,7 @@ func holesOf(id string) int64 {
 	return max(0, disk.Size-disk.Blocks*512)
 }
 
-// provide makes a volume's disk, or enlarges it. New blocks read as zeroes, whatever has been in them.
+// provide makes a volume's disk, or enlarges it from has bytes. The new blocks read as zeroes.
 func (a *Agent) provide(ctx context.Context, v *volume.Volume, has int64) error {
 	size := volume.DiskSize(v.Size)
 	if has >= size {
@@ -127,7 +132,8 @@ func forbidCopyOnWrite(f *os.File) {
 	}
 }
 
-// fillHoles allocates what a restore or an earlier release has given back, so that no write finds the file system full.
+// fillHoles allocates the holes that a restore or an earlier release has left in a disk file, so that no write finds
+// the file system full.
 func fillHoles(id string) error {
 	const (
 		piece = 1 << 20 // XFS wants free room for all of a piece, however small its hole is.

@@ -15,10 +15,11 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file tells a pool that is not mounted from one that has lost its files. The first must not be filled anew: the disks
-// would lie on the system disk, and the next mount would hide them.
+// This file detects that the pool, the folder of the node's disks, is not mounted. Such a pool looks like one that has
+// lost its files, but must not be filled anew: the disks would lie on the system disk, and the next mount would hide
+// them.
 
-// A poolMark lies in the pool, and a copy of it outside.
+// A poolMark identifies a pool. One file with it lies in the pool, and a copy lies in /var/lib/urbd.
 type poolMark struct {
 	ID      string `json:"id"`
 	IsMount bool   `json:"mount,omitempty"` // The pool has a mount of its own. Only the copy says so.

@@ -17,6 +17,9 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
+// This file builds the report that the controller fetches every second: the node's free space and addresses, and for
+// each volume its files and the daemon's state. The other files also query the daemon through it.
+
 const (
 	// reportTimeout is below the time for which the controller waits for a report.
 	reportTimeout = 2 * time.Second
@@ -59,7 +62,7 @@ func retry(ctx context.Context, step func() error) error {
 	}
 }
 
-// describe adds what the daemon reports to a copy. r may be nil.
+// describe fills c with the daemon's state of the volume, and returns c. r is nil if the resource is not up.
 func describe(c *volume.Copy, r *control.Resource) *volume.Copy {
 	if r == nil || len(r.Devices) == 0 {
 		return c
@@ -83,7 +86,7 @@ func describe(c *volume.Copy, r *control.Resource) *volume.Copy {
 	return c
 }
 
-// Report says what the node has of one volume, or with "" of all. Without its pool that is not known.
+// Report says what the node has of one volume, or with "" of all. It fails if the pool is not mounted.
 func (a *Agent) Report(only string) (*volume.Report, error) {
 	if err := a.checkPool(); err != nil {
 		return nil, err
@@ -121,7 +124,7 @@ func (a *Agent) Report(only string) (*volume.Report, error) {
 	return r, err
 }
 
-// unfitness says why the kernel cannot have so many block devices, or returns "".
+// unfitness says why the kernel cannot provide that number of ublk devices, or returns "".
 func unfitness(volumes int) string {
 	if err := machine.MayAddUblkDevice(); err != nil {
 		return err.Error()

@@ -19,8 +19,9 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// This file keeps the I/O of a node that goes down without a drain from waiting for a daemon that has ended. The daemon
-// stays for as long as the node is Primary (cmd/urbd/shutdown.go), and the agent ends that.
+// This file releases the volumes when a node shuts down without a drain. Their I/O would otherwise wait for a daemon
+// that has ended, and hang the shutdown. The daemon keeps serving for as long as the node is Primary
+// (cmd/urbd/shutdown.go), and the agent unmounts and demotes meanwhile.
 
 const (
 	// leaveTimeout is how long pods may take to end. The daemon waits ten seconds longer.
@@ -118,7 +119,8 @@ func flush(device string) {
 	}
 }
 
-// unmountAll removes the node's mounts of a file system. Each container has its own, and the last of them ends the file system.
+// unmountAll removes the kubelet's mounts of a file system. Each container has mounts of its own, so the file system
+// stays open until the last container has ended.
 func (a *Agent) unmountAll(device string) error {
 	paths, err := mountsOf(device)
 	for _, path := range slices.Backward(paths) {

@@ -17,10 +17,15 @@ import (
 	"github.com/urbd/urbd/internal/proc/program"
 )
 
+// This file runs the controller's tasks (package task) on this node, each in a child process. A task with a key, such
+// as a backup or the filling of a new volume, runs in the background as a job, and the controller polls it by that key.
+// The "cut" of a snapshot is the moment at which its content is fixed, long before it is stored.
+
 const (
 	// taskPollTimeout is how long a request waits for the cut or the end of a task that has a key.
 	taskPollTimeout = 2 * time.Second
-	// outcomeLasts is how long the agent knows a task that has ended. A controller may have to take over meanwhile.
+	// outcomeLasts is how long the agent remembers a task that has ended, so that a controller which takes over can
+	// still ask for it.
 	outcomeLasts = 10 * time.Minute
 )
 
@@ -36,6 +41,7 @@ type job struct {
 	outcome task.Outcome
 }
 
+// note stores the latest progress of a job, and wakes a waiting request at the cut.
 func (j *job) note(o task.Outcome) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -87,7 +93,8 @@ func (a *Agent) jobOf(key string) *job {
 	return j
 }
 
-// begin holds the volume's lock only until the job is known. So a long task keeps no pod and no removal waiting.
+// begin starts the job of a task. It holds the volume's lock only until the job is registered, so a long task delays no
+// pod and no removal.
 func (a *Agent) begin(ctx context.Context, t *task.Task) (*job, error) {
 	if err := a.checkPool(); err != nil {
 		return nil, err
@@ -126,6 +133,7 @@ func (a *Agent) begin(ctx context.Context, t *task.Task) (*job, error) {
 	return j, nil
 }
 
+// endedBy returns the outcome of a task that has ended with err, which may be nil.
 func endedBy(err error) task.Outcome {
 	o := task.Outcome{IsKnown: true, HasEnded: true}
 	if err != nil {
@@ -144,7 +152,7 @@ func (a *Agent) store(ctx context.Context, t *task.Task, note func(task.Outcome)
 	return a.runTask(ctx, t, note)
 }
 
-// fill takes the place of format for a volume that has a source.
+// fill copies a backup or another volume into a new volume, in place of formatting it.
 func (a *Agent) fill(ctx context.Context, t *task.Task, note func(task.Outcome)) task.Outcome {
 	var written task.Outcome
 	o := endedBy(a.writeFirst(ctx, t.Target, func() error {
@@ -172,7 +180,7 @@ func (a *Agent) runTask(ctx context.Context, t *task.Task, note func(task.Outcom
 	if err := child.Start(); err != nil {
 		return endedBy(err)
 	}
-	_ = jsonform.Write(in, t) // A process that has not got its task tells no end.
+	_ = jsonform.Write(in, t) // If this write fails, the process reports no end, which is handled below.
 	for news := jsonform.NewReader(out); !last.HasEnded; {
 		var o task.Outcome
 		if news.Read(&o) != nil {
@@ -234,8 +242,8 @@ func (a *Agent) endFill(ctx context.Context, id string) error {
 	return a.endJobs(ctx, id)
 }
 
-// flushVolume has all that the pods of this node have written reach the disks. That may wait for quorum, so only one flush of
-// a volume runs at a time.
+// flushVolume writes the kernel's cache of a volume to the disks. That may wait for quorum, so only one flush of a
+// volume runs at a time.
 func (a *Agent) flushVolume(ctx context.Context, id string) error {
 	unlock, err := a.locks.Lock(ctx, "the flush of "+id)
 	if err != nil {

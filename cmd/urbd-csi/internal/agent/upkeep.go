@@ -14,24 +14,30 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
+// This file has the agent's background loop. It needs no controller, so volumes come back after a reboot even while
+// Kubernetes' API is down.
+
 const (
 	upkeepPeriod = time.Second
 	retryPeriod  = 15 * time.Second
 	groupsPeriod = 30 * time.Second
 	holesPeriod  = time.Minute
 	attachPause  = 3 * time.Second // A disk that has just failed is left alone for so long.
-	probation    = 10 * time.Minute
+	// probation is the time after a reattach within which another failure leaves the disk to the controller.
+	probation = 10 * time.Minute
 )
 
 // Upkeep brings up the resources that are down, and keeps their disks allocated, until ctx ends.
 func (a *Agent) Upkeep(ctx context.Context) {
-	// An earlier agent may have ended in the middle of an adjust, so each resource gets one that succeeds.
+	// An earlier agent may have ended in the middle of an adjust, so each resource is adjusted until that has succeeded
+	// once. adjusted has the members' addresses at that success, by volume. failed has the time of the last failure, by
+	// volume and addresses.
 	adjusted, failed := map[string]string{}, map[string]time.Time{} // Other addresses are worth another try.
 	reattaches := map[string]*reattach{}
 	go a.watchGroups(ctx)
 	for filled := time.Now(); ctx.Err() == nil; _ = pause.For(ctx, upkeepPeriod) {
 		if a.checkPool() != nil {
-			continue // The report tells of it.
+			continue // The agent's report has this error.
 		}
 		ids, err := heldIDs()
 		if err != nil {
@@ -43,7 +49,7 @@ func (a *Agent) Upkeep(ctx context.Context) {
 		}
 		all, err := resources("", stepTimeout)
 		if err != nil {
-			continue // The report tells of it.
+			continue // The agent's report shows that the daemon does not answer.
 		}
 		for _, id := range ids {
 			c := held(id)
@@ -71,7 +77,8 @@ func (a *Agent) Upkeep(ctx context.Context) {
 	}
 }
 
-// bringUp leaves a volume to init or apply while one of them has it, and reports whether it need not be asked again.
+// bringUp runs "urbdadm adjust" for a volume, unless init or apply is working on it. isDone is false if the call has to
+// be repeated.
 func (a *Agent) bringUp(ctx context.Context, id string) (isDone bool, err error) {
 	unlock, _ := a.locks.Try(id)
 	if unlock == nil {

@@ -20,9 +20,13 @@ import (
 	"github.com/urbd/urbd/internal/backup/model"
 )
 
-// This file stores and deletes the snapshots and backups that the archives ask for. One job at a time works on each
-// repository, because a prune locks all senders out. No job holds the lock of a volume, so an unreachable backup
-// location delays no repair.
+// This file stores and deletes snapshots and scheduled backups. A volume's archive (volume.Archive) is a Secret that
+// lists the snapshots which are wanted, and describes the volume's restic repository. The leader's rounds start a job
+// for each archive with work due, and the job has an agent do that work. A "chore" is any such work but a snapshot, and
+// the "cut" is the moment at which a snapshot's content is fixed.
+//
+// One job at a time works on each repository, because a prune locks all senders out. No job holds the lock of a volume,
+// so an unreachable backup location delays no repair.
 
 const (
 	// choresAtOnce bounds the scheduled backups and prunes that run on one node.
@@ -30,7 +34,7 @@ const (
 	flushLimit   = 90 * time.Second
 )
 
-// editArchive stores what change makes of an archive, if that is anything new.
+// editArchive reads an archive, calls change on it, and stores it if it has changed.
 func (c *Controller) editArchive(ctx context.Context, id string, change func(*volume.Archive) error) error {
 	unlock, err := c.locks.Lock(ctx, "the archive of "+id)
 	if err != nil {
@@ -120,7 +124,8 @@ func (c *Controller) isBackingOff(id string) bool {
 	return !c.jobFailures[id].IsZero()
 }
 
-// work begins a job on an archive, unless one is running or a key is taken. It notes how the job has ended.
+// work begins a job on an archive, unless another job runs on it or occupies one of the keys. It stores the job's error
+// in the archive. term ends when this controller stops leading.
 func (c *Controller) work(term context.Context, id string, job func(context.Context, string) error, keys ...string) {
 	release := c.occupy(append(keys, "archive "+id)...)
 	if release == nil {
@@ -171,6 +176,8 @@ func (c *Controller) takeSnapshots(ctx context.Context, id string) error {
 	return err
 }
 
+// takeSnapshot has an agent store one pending snapshot, or follows the task that an earlier leader has begun. It
+// records the cut, and then the success or the failure, in the archive.
 func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 	a, v, err := c.loadArchive(ctx, h.Volume)
 	if err != nil || a.Snapshot(h.Name) == nil {
@@ -187,7 +194,7 @@ func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 		})
 	}
 	t := task.Task{Kind: task.Store, Key: cmp.Or(s.Task, rand.Text()), Volume: h.Volume, Name: h.Name}
-	if s.Node == "" { // Only the job that names the node begins the task, so no second one can follow a cut.
+	if s.Node == "" { // Only the job that chooses the node begins the task. A second task could give the snapshot a second cut.
 		s.Node, err = c.prepareSnapshot(ctx, a, v, &t)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -212,7 +219,7 @@ func (c *Controller) takeSnapshot(ctx context.Context, h volume.Handle) error {
 	if err != nil {
 		return err
 	}
-	if !o.IsKnown { // The task may have ended well before it was lost.
+	if !o.IsKnown { // The agent has lost the task, which may have succeeded before that.
 		found, err := c.findBackup(ctx, h, s.Node)
 		if err != nil && !s.Cut.IsZero() {
 			return err
@@ -267,8 +274,9 @@ func (c *Controller) prepareStore(ctx context.Context, a *volume.Archive, v *vol
 	return sender, err
 }
 
-// checkPassword enters a volume in the register before a task may make its repository. restic would make that with any
-// password, and the register opens only with the one that all others have.
+// checkPassword verifies the password before a volume's first backup, by entering the volume in the register, the
+// repository that lists all volumes. restic would create the volume's repository with any password, but the register
+// opens only with the right one.
 func (c *Controller) checkPassword(ctx context.Context, a *volume.Archive, sender string) error {
 	if !a.Newest.IsZero() || slices.ContainsFunc(a.Snapshots, func(s volume.Snapshot) bool { return s.IsReady }) {
 		return nil
@@ -294,7 +302,8 @@ func (c *Controller) flush(ctx context.Context, v *volume.Volume, w decide.World
 	return nil
 }
 
-// doChores also frees room after a backup that has failed, because the store may be full.
+// doChores makes the backup and the deletions that are due. It deletes also after a failed backup, because the store
+// may be full.
 func (c *Controller) doChores(ctx context.Context, id string) error {
 	a, v, err := c.loadArchive(ctx, id)
 	if err != nil {
@@ -311,7 +320,7 @@ func (c *Controller) doChores(ctx context.Context, id string) error {
 }
 
 func (c *Controller) backUp(ctx context.Context, a *volume.Archive, v *volume.Volume) error {
-	// The next leader comes to the same key, and so follows the same task.
+	// The next leader computes the same key, and so follows the same task.
 	t := task.Task{Kind: task.Store, Key: fmt.Sprint(v.ID, " after ", a.Newest.UnixNano(), " in ", a.Repository), Volume: v.ID, Retention: &v.Backup.Retention}
 	sender, err := c.prepareStore(ctx, a, v, c.world(), &t)
 	if err == nil {

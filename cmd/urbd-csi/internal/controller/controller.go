@@ -90,20 +90,20 @@ type Event struct {
 type Options struct {
 	TLSDir        string
 	AgentPort     uint16
-	Network       netip.Prefix // That of the replication. The zero value stands for the Nodes' own addresses.
-	FailOverAfter time.Duration
-	RebuildAfter  time.Duration
+	Network       netip.Prefix  // The network for replication. The zero value stands for the Nodes' own addresses.
+	FailOverAfter time.Duration // How long a node has to be lost before its pods are deleted.
+	RebuildAfter  time.Duration // How long a node may stay away before its copies are rebuilt.
 
-	Witness          string // Its address, or "".
+	Witness          string // The address of the witness, or "".
 	WitnessTokenFile string
 
 	Location       string // The backup location, as restic's --repo takes it, or "".
 	LocationSecret string // The name of the Secret with its password and keys.
 
-	SkipsLately bool // The findings that tell of the last minutes are left out.
+	SkipsLately bool // Leave out the findings about the last minutes, whose cause may be over.
 }
 
-// plannersAtOnce bounds the processes that new volumes start on a node.
+// plannersAtOnce bounds how many volumes are set up at once, because each starts processes on its nodes.
 const plannersAtOnce = 4
 
 // A Controller is one of the two in a cluster.
@@ -113,20 +113,20 @@ type Controller struct {
 	agents  *link.Client
 	log     zerolog.Logger
 
-	term      atomic.Pointer[context.Context] // It ends with the Lease.
+	term      atomic.Pointer[context.Context] // The present term as leader. The context ends with the Lease.
 	locks     volume.Locks
-	placing   sync.Mutex // It is held from the check of numbers and space until the Secret has reserved them.
-	creations chan struct{}
-	lookups   chan struct{}
+	placing   sync.Mutex    // It is held from the check of numbers and space until the Secret has reserved them.
+	creations chan struct{} // A semaphore for the calls of CreateVolume.
+	lookups   chan struct{} // A semaphore for the calls of findBackup.
 
 	mu               sync.Mutex
-	heard            map[string]answer           // By node.
+	heard            map[string]answer           // The last answer of each node's agent.
 	findings         map[string]*volume.Findings // The last findings, by node.
 	witnessAddresses []netip.Addr
-	failures         map[string]time.Time // By volume, when its claim was last told of one.
+	failures         map[string]time.Time // By volume, when its claim last got an event about a failed repair.
 	busy             map[string]bool      // The keys of the jobs that run in the background.
 	jobFailures      map[string]time.Time // By volume, when the work on its repository has last failed.
-	archiveChanged   chan struct{}
+	archiveChanged   chan struct{}        // It is closed and replaced by announceArchive.
 }
 
 // New returns a controller that does nothing yet.
@@ -150,7 +150,8 @@ func (c *Controller) leading() context.Context {
 // IsLeader reports whether this controller may change volumes.
 func (c *Controller) IsLeader() bool { return c.leading() != nil }
 
-// occupy takes all of the keys or none. It returns the function that gives them back, or nil.
+// occupy marks all of the keys as busy, or none if one is busy already. It returns the function that frees them, or
+// nil.
 func (c *Controller) occupy(keys ...string) (release func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

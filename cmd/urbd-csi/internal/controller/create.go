@@ -17,6 +17,11 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
+// This file has CreateVolume, which takes three steps. place chooses the members (the volume's nodes) and stores the
+// volume's record in a Secret. make sets the resource up, and formats or fills it. offer has the members store the
+// record as ready, and labels their Nodes for the scheduler. The sidecar repeats the call after any failure, and the
+// call continues from the phase in the Secret. Until a pod can have used the volume, it may start over on other nodes.
+
 // CreateVolume makes a volume, formats or fills it, and answers when most of its nodes have recorded that.
 func (s Service) CreateVolume(ctx context.Context, q *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
 	wanted, err := request.NewVolume(q)
@@ -52,6 +57,7 @@ func (s Service) CreateVolume(ctx context.Context, q *csi.CreateVolumeRequest) (
 	})
 }
 
+// checkSame refuses a repeated CreateVolume if the existing volume v differs from the wanted one, or cannot be used.
 func checkSame(v *volume.Volume, w decide.World, wanted *volume.Volume, size *csi.CapacityRange) error {
 	switch dispute := w.Dispute(v); {
 	case v.Phase == volume.Deleting:
@@ -75,7 +81,7 @@ func needsOtherMembers(v *volume.Volume, w decide.World) bool {
 	return w.IsUnused(v) && (len(v.Members) == 0 || slices.ContainsFunc(v.Members, w.HasMoved) || slices.ContainsFunc(v.Members, isGone))
 }
 
-// needsOtherWitness reports whether a volume that no pod has had was begun under other values of the chart.
+// needsOtherWitness reports whether an unused volume was begun with another witness than the chart names now.
 func (c *Controller) needsOtherWitness(v *volume.Volume, w decide.World) bool {
 	wanted, err := c.witness()
 	return err == nil && w.IsUnused(v) && !decide.FitsWitness(v, wanted)
@@ -140,7 +146,7 @@ func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decid
 // vacate takes an unused volume off its nodes, and returns its next generation.
 func (c *Controller) vacate(ctx context.Context, v *volume.Volume, w decide.World) (*volume.Volume, error) {
 	if len(v.Members) > 0 {
-		v = v.Next().Next() // The node that is gone may have recorded the next generation as ready.
+		v = v.Next().Next() // One generation is skipped, because an absent node may have stored the next one as ready.
 		v.Members, v.Former = nil, append(v.Former, v.Members...)
 		if err := c.cluster.Store(ctx, v); err != nil {
 			return nil, err
@@ -148,7 +154,7 @@ func (c *Controller) vacate(ctx context.Context, v *volume.Volume, w decide.Worl
 	}
 	holders := w.Holders(v.ID)
 	if i := slices.IndexFunc(holders, func(node string) bool { return w.Copy(node, v.ID).IsPrimary }); i > 0 {
-		holders[0], holders[i] = holders[i], holders[0] // Its peers do not leave a Primary.
+		holders[0], holders[i] = holders[i], holders[0] // The Primary goes first, because its peers refuse to leave it.
 	}
 	for _, node := range holders {
 		if err := c.do(ctx, w, node, link.Remove, v); err != nil {
@@ -158,8 +164,9 @@ func (c *Controller) vacate(ctx context.Context, v *volume.Volume, w decide.Worl
 	return v.Next(), nil
 }
 
-// make sets the resource up, and formats or fills it. Each member refuses the first step if it has recorded that this was done.
-// yield lets other volumes be created while this one waits for its data.
+// make sets the resource up, formats or fills it, and stores the phase Ready. A member that has already recorded that
+// phase refuses the first step, so no used volume is formatted. yield lets other volumes be created while this one
+// waits for its data.
 func (c *Controller) make(ctx context.Context, v *volume.Volume, w decide.World, yield func()) (_ *volume.Volume, err error) {
 	if len(v.Members) == 0 {
 		return nil, fmt.Errorf("%s has no members, and a node has a record of it that is ready or damaged", v.ID)

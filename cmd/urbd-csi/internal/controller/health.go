@@ -14,7 +14,10 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// PrintHealth tells of all volumes and of the nodes that take none, and returns the worst level. It changes nothing.
+// This file prints the output of "urbd-csi health". It combines the agents' findings with what decide.Condition says of
+// each volume.
+
+// PrintHealth prints a line for each volume and for each unfit node, and returns the worst level. It changes nothing.
 func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst health.Level) {
 	w, all := c.examine(ctx), c.cluster.Volumes()
 	u := c.usage(all)

@@ -20,11 +20,15 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
+// This file runs "urbdadm init" and "urbdadm apply", which plan and make the changes to a volume's resource. They run
+// in the controller's pod, and reach the nodes through the agents (link.Routes) in place of ssh.
+
 // silenceLimit is how long a member may be silent before a run of urbdadm is ended. The run would not notice, because a
 // paused machine keeps its connections.
 const silenceLimit = 30 * time.Second
 
-// initialize runs "urbdadm init". Only the agents promote, and a Primary that has been replaced fails the I/O of its pods.
+// initialize runs "urbdadm init". Its options ensure that only the agents promote, and that a replaced Primary fails
+// the I/O of its pods.
 func (c *Controller) initialize(ctx context.Context, v *volume.Volume, w decide.World) error {
 	options := []string{"--minor", strconv.Itoa(v.Minor()), "--option", "auto-promote=no", "--option", "on-suspended-primary-outdated=force-secondary"}
 	if len(v.Members) == 2 && !v.HasWitness() { // init would give a pair no quorum, but this one gets a third member.
@@ -77,6 +81,7 @@ func (c *Controller) plan(ctx context.Context, v *volume.Volume, w decide.World,
 	return nil
 }
 
+// endAtSilence calls cancel when one of the hosts has not answered for silenceLimit.
 func (c *Controller) endAtSilence(ctx context.Context, cancel context.CancelCauseFunc, hosts map[string]link.Target) {
 	var timers decide.Timers
 	for pause.For(ctx, roundPeriod) == nil {

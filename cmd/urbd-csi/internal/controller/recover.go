@@ -20,7 +20,9 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file has the commands that need only the backup location, so that they work in a new cluster too.
+// This file has the commands backups, recover, repair and forget of urbd-csi. They work on the backup location, the
+// object store with one restic repository for each volume. They need nothing else of the cluster that made the backups,
+// so they work in a new cluster too. A handle (volume.Handle) names one backup as VOLUME@NAME.
 
 // A foundBackup is a backup or a snapshot in the backup location.
 type foundBackup struct {
@@ -131,8 +133,9 @@ func (c *Controller) Recover(ctx context.Context, what string, out, notes io.Wri
 	return err
 }
 
-// checkLasts refuses a backup that this cluster keeps only so that the next snapshot stores less. Whoever deleted the
-// claim in order to restore that backup would lose both.
+// checkLasts refuses a backup whose snapshot has been deleted, and which is kept only to make the next snapshot
+// incremental. Such a backup is deleted with its claim, so a user who deletes the claim in order to restore it would
+// lose both.
 func (c *Controller) checkLasts(ctx context.Context, f foundBackup) error {
 	a, err := c.cluster.ReadArchive(ctx, f.Volume)
 	if err != nil {
@@ -145,8 +148,9 @@ func (c *Controller) checkLasts(ctx context.Context, f foundBackup) error {
 	return nil
 }
 
-// checkChoice refuses a backup that the user has not named, if it may be the wrong one. A workload makes its claim
-// anew, empty or from a template, when its own was deleted or when it is deployed too early in a new cluster.
+// checkChoice refuses a claim's newest backup if it is damaged, or may be the wrong one. A workload recreates a missing
+// claim, empty or from a template, and the backups of that new volume would then hide those with the real data. older
+// are the backups that follow f in the sorted list.
 func checkChoice(f foundBackup, older []foundBackup) error {
 	isOrigin := func(o foundBackup) bool { return o.claim() == f.claim() && o.Volume == f.backup.Description.Origin }
 	switch {

@@ -17,12 +17,13 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file has the commands by which an administrator gives data up. They run beside the controllers, and leave all long work
-// to the leader, so they may be ended and repeated at any point.
+// This file has the commands rescue, remove and leftovers of urbd-csi. A rescue forces a volume that has lost its
+// quorum for good to go on from its last disk. The commands run in a process of their own, and leave all long work to
+// the leading controller, so they may be interrupted and repeated at any point.
 
 var errUnconfirmed = errors.New("nothing was changed. Repeat the command with --yes")
 
-// idOf takes the id of a volume, or NAMESPACE/NAME of its claim.
+// idOf returns the id of a volume that is named by its id, or by NAMESPACE/NAME of its claim.
 func (c *Controller) idOf(name string) (string, error) {
 	for id, claim := range c.cluster.Claims() {
 		if claim.Name != "" && claim.String() == name {
@@ -83,14 +84,14 @@ func (c *Controller) Rescue(ctx context.Context, name, node string, isConfirmed 
 	return c.awaitRebuild(ctx, id, node, out)
 }
 
-// awaitRebuild demotes the forced node at the end, unless a pod has the volume there.
+// awaitRebuild waits until all copies are current. It then demotes the forced node, unless a pod has the volume there.
 func (c *Controller) awaitRebuild(ctx context.Context, id, node string, out io.Writer) error {
 	for pause.For(ctx, askPeriod) == nil {
 		found, err := c.cluster.ReadVolumes(ctx, id)
 		if err != nil || len(found) != 1 {
 			continue // The API server may be away.
 		}
-		for _, n := range c.world() { // No rounds ask the silent agents again.
+		for _, n := range c.world() { // This process has no background rounds, so it asks the agents itself.
 			if found[0].Member(n.Name) != nil {
 				c.ask(n, "")
 			}

@@ -14,6 +14,10 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
+// This file has the calls of CSI's controller service that delete, grow and validate volumes, and the lock that all
+// changes share. A call changes the volume's record in its Secret first, and then the nodes, so that a repeated call or
+// the leader's rounds can finish the work.
+
 // Service is CSI's controller service.
 type Service struct {
 	csi.UnimplementedControllerServer
@@ -37,7 +41,8 @@ func (Service) ControllerGetCapabilities(context.Context, *csi.ControllerGetCapa
 
 var errNotLeading = status.Error(codes.Unavailable, "this controller does not hold the Lease")
 
-// change runs an operation under the lock of a volume, for as long as this controller leads. Its volume may be nil.
+// change calls do under the lock of a volume, and cancels it if this controller stops leading. do gets nil if the
+// volume does not exist.
 func (c *Controller) change(ctx context.Context, id string, do func(context.Context, *volume.Volume, decide.World) error) error {
 	term := c.leading()
 	if term == nil {
@@ -100,7 +105,7 @@ func (s Service) DeleteVolume(ctx context.Context, q *csi.DeleteVolumeRequest) (
 	})
 }
 
-// ControllerExpandVolume enlarges the disks, and has apply follow them.
+// ControllerExpandVolume enlarges the disks, and runs "urbdadm apply" to grow the volume.
 func (s Service) ControllerExpandVolume(ctx context.Context, q *csi.ControllerExpandVolumeRequest) (*csi.ControllerExpandVolumeResponse, error) {
 	switch {
 	case q.VolumeId == "" || q.CapacityRange.GetRequiredBytes() == 0:
@@ -131,7 +136,7 @@ func (s Service) ControllerExpandVolume(ctx context.Context, q *csi.ControllerEx
 	})
 }
 
-// notGrown names a disk that is not known to have the volume's size.
+// notGrown returns an error that names a disk which is not known to have the volume's size, or nil.
 func notGrown(v *volume.Volume, w decide.World) error {
 	for _, m := range v.Members {
 		if has := w.Copy(m.Node, v.ID); m.Disk && (has == nil || has.Size < v.Size) {
@@ -141,7 +146,7 @@ func notGrown(v *volume.Volume, w decide.World) error {
 	return nil
 }
 
-// enlarge stores a size for which all disks have room.
+// enlarge checks that all disks have room for a new size, and stores that size in the Secret.
 func (c *Controller) enlarge(ctx context.Context, v *volume.Volume, w decide.World, size int64) (*volume.Volume, error) {
 	if dispute := w.Dispute(v); dispute != "" {
 		return nil, fmt.Errorf("%s: %s", v.ID, dispute)

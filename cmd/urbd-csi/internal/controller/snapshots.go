@@ -17,10 +17,12 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
-// This file has CSI's calls on snapshots. They only change the archive's Secret, and archives.go does the work.
+// This file has CSI's calls on snapshots. They only change the volume's archive, the Secret that lists its snapshots,
+// and archives.go does the work. A snapshot is first "cut", which fixes its content, and is ready when it is stored.
 //
-// The sidecar repeats CreateSnapshot until the snapshot is ready, whatever the error is. But it lets a VolumeSnapshot without an
-// id be deleted only after a final code, and then never calls DeleteSnapshot. So such a code needs a snapshot that is not pending.
+// The sidecar repeats CreateSnapshot until the snapshot is ready, whatever the error is. But it lets a VolumeSnapshot
+// without an id be deleted only after a final gRPC code, and then never calls DeleteSnapshot. So a final code is
+// returned only when no snapshot is pending, which would otherwise leak.
 
 func snapshotOf(h volume.Handle, s volume.Snapshot) *csi.Snapshot {
 	return &csi.Snapshot{SnapshotId: h.String(), SourceVolumeId: h.Volume, SizeBytes: s.Size, CreationTime: timestamppb.New(s.Cut), ReadyToUse: s.IsReady}
@@ -46,6 +48,7 @@ func (s Service) CreateSnapshot(ctx context.Context, q *csi.CreateSnapshotReques
 	return &csi.CreateSnapshotResponse{Snapshot: snapshotOf(h, cut)}, nil
 }
 
+// askForSnapshot adds a pending snapshot to the archive, unless it is there already.
 func (c *Controller) askForSnapshot(ctx context.Context, h volume.Handle) error {
 	if !volume.IsID(h.Volume) {
 		return notFound(h.Volume)
@@ -70,6 +73,7 @@ func (c *Controller) askForSnapshot(ctx context.Context, h volume.Handle) error 
 	})
 }
 
+// awaitCut starts the job of a pending snapshot, and waits until the snapshot is cut or has failed.
 func (c *Controller) awaitCut(ctx, term context.Context, h volume.Handle) (volume.Snapshot, error) {
 	for {
 		changed := c.archiveNews()
@@ -89,7 +93,7 @@ func (c *Controller) awaitCut(ctx, term context.Context, h volume.Handle) (volum
 			return *s, status.Errorf(codes.Internal, "the snapshot was cut, and could not be stored: %s. It never takes a later instant, so delete it and make another", s.Failure)
 		case !s.Cut.IsZero():
 			return *s, nil
-		case term.Err() != nil: // A job of this term would fail, and keep the next term from the archive.
+		case term.Err() != nil: // A job would fail now, and its backoff would delay the next term.
 			return volume.Snapshot{}, errNotLeading
 		}
 		c.work(term, h.Volume, c.takeSnapshots)
@@ -118,7 +122,7 @@ func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotReques
 	return &csi.DeleteSnapshotResponse{}, request.Later(s.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
 		if known := a.Snapshot(h.PinName()); known != nil {
 			known.IsDeleted = true
-		} else if h.IsSnapshot() { // It may be that of another cluster.
+		} else if h.IsSnapshot() { // Another cluster may have made the snapshot.
 			a.Snapshots = append(a.Snapshots, volume.Snapshot{Name: h.Name, IsReady: true, IsDeleted: true})
 		}
 		return nil

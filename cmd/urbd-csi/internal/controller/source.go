@@ -20,7 +20,9 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// This file has the volumes that begin with the data of a snapshot or of another volume.
+// This file has the new volumes that get their data from a source: a snapshot, a backup, or another volume, which is
+// called the original of the clone. CreateVolume calls checkNeeds first, and fill in place of formatting. An agent
+// copies the data in a background task, which repeated calls poll.
 
 // fillTimeout is how long one call waits for the data. The sidecar asks again, and shows the progress on the claim.
 const fillTimeout = time.Minute
@@ -45,6 +47,7 @@ func (c *Controller) checkNeeds(ctx context.Context, v *volume.Volume, size *csi
 	return nil
 }
 
+// fitBackup finds the source backup of a new volume, and gives the volume the size and the sectors that it needs.
 func (c *Controller) fitBackup(ctx context.Context, v *volume.Volume, size *csi.CapacityRange, h volume.Handle) error {
 	a, err := c.cluster.ReadArchive(ctx, h.Volume)
 	if err != nil {
@@ -71,13 +74,15 @@ func (c *Controller) noBackup(h volume.Handle) error {
 	return status.Errorf(codes.NotFound, "there is no snapshot %s. 'urbd-csi backups' lists what %s has", h, c.Location)
 }
 
+// fitOriginal is fitBackup for a clone.
 func (c *Controller) fitOriginal(ctx context.Context, v *volume.Volume, size *csi.CapacityRange) error {
 	w := c.survey("")
 	original, readers, err := c.originalOf(ctx, v, w)
 	if err != nil {
 		return err
 	}
-	// The provisioner wants the request of the original's claim. The original may have more, as one that was filled from a logical volume does.
+	// The provisioner checks the request against the original's claim. The original itself may be larger, as when it
+	// was filled from a logical volume.
 	return request.FitSource(v, size, original.FS, 0, max(original.Size, w.Copy(readers[0], original.ID).Size), w.SectorOf(original))
 }
 
@@ -94,7 +99,8 @@ func (c *Controller) originalOf(ctx context.Context, v *volume.Volume, w decide.
 	return original, readers, nil
 }
 
-// lacksOriginal reports whether a clone that no pod has had waits for a disk of its source that none of its members has any more.
+// lacksOriginal reports whether an unfinished clone needs other members, because none of them has a disk of its
+// original any more.
 func (c *Controller) lacksOriginal(ctx context.Context, v *volume.Volume, w decide.World) bool {
 	if !v.IsClone() || !w.IsUnused(v) {
 		return false
@@ -103,8 +109,8 @@ func (c *Controller) lacksOriginal(ctx context.Context, v *volume.Volume, w deci
 	return err == nil && !slices.ContainsFunc(v.Members, func(m volume.Member) bool { return original.HasDisk(m.Node) })
 }
 
-// fill is the counterpart of formatting. It takes up a task that an earlier call has begun, or else calls setUp and begins one.
-// It calls hasBegun before the long wait.
+// fill copies the source into a new volume. It follows the task that an earlier call has begun, or else calls setUp and
+// begins one. It calls hasBegun before the long wait.
 func (c *Controller) fill(ctx context.Context, v *volume.Volume, w decide.World, setUp func() error, hasBegun func()) error {
 	t := task.Task{Kind: task.Fill, Key: fmt.Sprint(v.ID, " in generation ", v.Generation), Volume: v.ID, Target: v, IsBlank: true}
 	var node string

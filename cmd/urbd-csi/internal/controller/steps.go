@@ -13,6 +13,10 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
+// This file has the steps that CSI's calls and the background rounds share. A volume's record, its definition, is
+// stored in a Secret and on each of its nodes. load reconciles the two, and take carries out what package decide has
+// chosen.
+
 // load returns a volume as the Secret and the nodes have it now, or nil if none of them has it. A Secret that is older than
 // the nodes' record is written from that, and with mayAdopt so is a missing one. The caller holds the volume's lock.
 func (c *Controller) load(ctx context.Context, id string, mayAdopt bool) (*volume.Volume, decide.World, error) {
@@ -44,6 +48,7 @@ func (c *Controller) load(ctx context.Context, id string, mayAdopt bool) (*volum
 	return newer, w, nil
 }
 
+// do sends one request to the agent of a node.
 func (c *Controller) do(ctx context.Context, w decide.World, node string, verb link.Verb, v *volume.Volume) error {
 	if !w.Answers(node) {
 		return fmt.Errorf("the agent of %s does not answer. Bring that node back", node)
@@ -51,7 +56,7 @@ func (c *Controller) do(ctx context.Context, w decide.World, node string, verb l
 	return c.agents.Do(ctx, c.target(w[node]), verb, v)
 }
 
-// keep gives all members the record and their disks, and returns how many have taken them.
+// keep has all members store the record and provide their disks, and returns how many have succeeded.
 func (c *Controller) keep(ctx context.Context, v *volume.Volume, w decide.World) (done int, err error) {
 	errs := make([]error, len(v.Members))
 	var all sync.WaitGroup
@@ -63,7 +68,7 @@ func (c *Controller) keep(ctx context.Context, v *volume.Volume, w decide.World)
 	return len(v.Members) - len(errs), errors.Join(errs...)
 }
 
-// apply gives the resource the members and the size of its Secret.
+// apply runs "urbdadm apply", so that the resource gets the members and the size that its Secret names.
 func (c *Controller) apply(ctx context.Context, v *volume.Volume, w decide.World) error {
 	if _, err := c.keep(ctx, v, w); err != nil {
 		return err

@@ -15,6 +15,10 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
+// This file asks the agents for their reports, and caches the answers. world turns that cache into the decide.World on
+// which all decisions are made, and survey refreshes the cache first. A question is about one volume or about all, and
+// answers may arrive out of order, so each part of the cache remembers when it was asked for.
+
 const (
 	reportLimit   = 3 * time.Second
 	findingsLimit = 30 * time.Second
@@ -31,12 +35,14 @@ type answer struct {
 	askedOne map[string]time.Time // By volume, those of the questions about it alone that came after askedAll.
 }
 
-// with adds the outcome of a question about one volume, or with "" about all. Each copy, and what concerns the whole node, is
-// from the latest question about it. The old report is not changed, because others may be reading it.
+// with merges the result of a question about one volume, or with "" about all, into a. For each volume, and for the
+// facts about the whole node, the answer to the latest question wins. The old report is not changed, because others may
+// be reading it.
 func (a answer) with(asked time.Time, id string, r *volume.Report, err error) answer {
 	isLatest := !asked.Before(a.asked)
 	switch {
-	case err != nil && (isLatest || id == "" && asked.After(a.askedAll) && a.report != nil): // The other copies must not age unnoticed.
+	case err != nil && (isLatest || id == "" && asked.After(a.askedAll) && a.report != nil):
+		// The whole report is dropped, so that no stale part of it is used.
 		if a.err == nil {
 			a.failing = asked
 		}
@@ -84,7 +90,7 @@ func (c *Controller) target(n *decide.Node) link.Target {
 func (c *Controller) ask(n *decide.Node, id string) {
 	ctx, cancel := context.WithTimeout(context.Background(), reportLimit)
 	defer cancel()
-	if n.Report == nil { // There is nothing to which one copy could be added.
+	if n.Report == nil { // A report of one volume can only update a full report.
 		id = ""
 	}
 	asked := time.Now()
@@ -130,8 +136,8 @@ func (c *Controller) Reach() (agents int) {
 	return agents
 }
 
-// survey asks the agents anew about one volume, or with "" about all, which takes the longer the more there are. It does not
-// wait for the agents that were silent the last time, which the rounds go on asking.
+// survey asks the agents anew about one volume, or with "" about all, which takes longer. It skips the agents that
+// timed out the last time, which the background rounds go on asking.
 func (c *Controller) survey(id string) decide.World {
 	var all sync.WaitGroup
 	for _, n := range c.world() {

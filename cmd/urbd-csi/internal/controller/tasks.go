@@ -19,7 +19,9 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// This file gives tasks to the agents. The controller itself reaches neither a volume's data nor the backup location.
+// This file gives tasks (package task) to the agents, and follows them. The controller itself reaches neither a
+// volume's data nor the backup location, which is the object store with the restic repositories. The register is the
+// repository there that lists all volumes.
 
 // These keys of the backup location's Secret are not passed to restic as environment variables.
 const passwordKey, trustedKey = "RESTIC_PASSWORD", "ca.crt"
@@ -31,7 +33,8 @@ var (
 	errNoLocation = status.Error(codes.FailedPrecondition, "snapshots and backups need a backup location outside the cluster. Name one in the chart's csi.backup.location")
 )
 
-// location reads the Secret anew each time, so that new credentials need no restart.
+// location returns the backup location with its credentials. It reads their Secret each time, so that new credentials
+// need no restart.
 func (c *Controller) location(ctx context.Context) (task.Location, error) {
 	l := task.Location{Address: c.Location}
 	if c.Location == "" {
@@ -121,8 +124,8 @@ func (c *Controller) changeRegister(ctx context.Context, kind task.Kind, id stri
 // lookupsAtOnce bounds the restic processes on one node when the sidecars ask for all claims of a new cluster at once.
 const lookupsAtOnce = 4
 
-// findBackup returns nil if the backup location answers, and has no such backup. Without a name it returns the newest
-// backup of the volume.
+// findBackup looks a backup up, or without a name the newest backup of the volume. It returns nil and no error if the
+// backup location answers, and has no such backup.
 func (c *Controller) findBackup(ctx context.Context, h volume.Handle, wanted ...string) (*task.Backup, error) {
 	select {
 	case c.lookups <- struct{}{}:
@@ -137,8 +140,8 @@ func (c *Controller) findBackup(ctx context.Context, h volume.Handle, wanted ...
 	return &o.Backups[0], nil
 }
 
-// follow asks for a task with a key until that has ended, and calls note with each answer. An outcome that is not known
-// says that the agent has lost the task, has refused it, or has fallen silent, and its Failure says which.
+// follow polls a background task until it has ended, and calls note with each answer. If the agent has lost the task,
+// has refused it or has fallen silent, the outcome has IsKnown false, and its Failure says which.
 func (c *Controller) follow(ctx context.Context, node string, t task.Task, note func(task.Outcome) error) (task.Outcome, error) {
 	for heard := time.Now(); ; {
 		o, err := c.send(ctx, node, t)

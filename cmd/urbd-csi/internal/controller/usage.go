@@ -12,7 +12,8 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// A usage says which pods use which volumes.
+// A usage says which claims and pods use which volumes. It is made from Kubernetes' cached objects, for one round or
+// one call.
 type usage struct {
 	cluster Cluster
 	claims  map[string]Claim          // By the volumes' ids.
@@ -33,7 +34,8 @@ func (c *Controller) usage(all []*volume.Volume) *usage {
 	return u
 }
 
-// claimOf goes by the record until the volume has a PersistentVolume.
+// claimOf returns NAMESPACE/NAME of a volume's claim. Until the volume has a PersistentVolume, that is the name in its
+// record.
 func (u *usage) claimOf(v *volume.Volume) string {
 	if claim, isBound := u.claims[v.ID]; isBound {
 		return claim.String()
@@ -64,7 +66,7 @@ func (u *usage) pods(v *volume.Volume) (pods []decide.Pod) {
 	return pods
 }
 
-// archive never returns nil.
+// archive returns the list of a volume's snapshots and backups, which may be empty but is never nil.
 func (u *usage) archive(id string) *volume.Archive {
 	return cmp.Or(u.archives()[id], &volume.Archive{Volume: id})
 }

@@ -13,6 +13,11 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
+// This file has the controller's background loop. Twice a second, a round compares each volume's Secret with the
+// agents' last reports, and starts what package decide asks for. Both controllers fail pods over. Only the leader,
+// which holds the Lease for a "term", also repairs volumes, sends events and makes backups. A round never blocks: each
+// action runs in a goroutine, under a key that keeps the next round from starting it twice.
+
 const (
 	roundPeriod = 500 * time.Millisecond
 	askPeriod   = time.Second
@@ -30,7 +35,7 @@ const (
 	repeatPeriod = 5 * time.Minute
 )
 
-// watch is the state of the rounds. Only their goroutine has it, and it never waits for anybody.
+// watch is the state that lasts from round to round. Only the goroutine of Watch uses it.
 type watch struct {
 	*Controller
 	timers decide.Timers
@@ -103,7 +108,7 @@ func (r *watch) askAll(ctx context.Context, w decide.World) {
 	}
 }
 
-// guard has each drain wait while a volume needs its node.
+// guard updates the guards: the pods whose disruption budgets block a drain while a volume needs their node.
 func (c *Controller) guard(term context.Context) {
 	c.call(term, "guard", func(ctx context.Context) error {
 		defer func() { _ = pause.For(term, guardPeriod) }()
@@ -125,7 +130,8 @@ func (c *Controller) call(ctx context.Context, key string, do func(context.Conte
 	})
 }
 
-// failOver deletes the pods of a node that has lost their volume. The label goes first, or they could start there again.
+// failOver deletes the pods of a node that has lost their volume. It removes the node's label first, so that they
+// cannot start there again.
 func (c *Controller) failOver(ctx context.Context, id, node string, claim Claim, pods []Pod) {
 	for _, p := range pods {
 		if p.Node != node || !p.MayMove {
@@ -144,6 +150,7 @@ func (c *Controller) failOver(ctx context.Context, id, node string, claim Claim,
 	}
 }
 
+// tell logs an event, and adds it to the volume's claim if there is one.
 func (c *Controller) tell(ctx context.Context, id string, claim Claim, e Event) {
 	c.log.Info().Str("volume", id).Str("reason", e.Reason).Msg(e.Message)
 	if claim.Name == "" {
@@ -168,6 +175,7 @@ func (c *Controller) shouldReportFailure(id string) bool {
 	return !isTold
 }
 
+// label puts a volume's label on exactly those Nodes that may run its pods.
 func (c *Controller) label(ctx context.Context, v *volume.Volume, w decide.World, pods []decide.Pod, overdue decide.Overdue) {
 	if v.Phase != volume.Ready && v.Phase != volume.Deleting || w.Overtaken(v) != nil || w.Dispute(v) != "" {
 		return
@@ -184,6 +192,7 @@ func (c *Controller) setLabel(ctx context.Context, node, id string, isSet bool) 
 	c.call(ctx, "label "+node+" "+id, func(ctx context.Context) error { return c.cluster.Label(ctx, node, id, isSet) })
 }
 
+// tellCondition sends a claim an event when the health of its volume has changed, and has stayed so for eventDelay.
 func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.World, claim Claim, u *usage) {
 	level, message := u.condition(v, w)
 	text := decide.ConditionKey(v, w, u.pods(v)) + decide.LostSnapshots(u.archive(v.ID)) + u.lateBackup(v)
@@ -227,8 +236,9 @@ func turnOf(v *volume.Volume, step decide.Step, pods []decide.Pod) (keys []strin
 	return keys
 }
 
-// repair takes the next step of a volume in the background. It decides again, on what the Secret and the nodes say now. While
-// the volume waits for its turn, nobody is asked anything: after the loss of a node, hundreds of volumes wait.
+// repair takes the next step of a volume in the background. It decides again, from the current Secret and fresh
+// reports. turn has the keys of turnOf. While those are busy it asks no agent, because hundreds of volumes may wait
+// after the loss of a node.
 func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue decide.Overdue, turn []string) {
 	c.start("repair "+id, func() {
 		unlock, _ := c.locks.Try(id)
@@ -251,6 +261,7 @@ func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue
 	})
 }
 
+// takeNextStep reloads a volume, chooses its next step, and carries that out if turn has the keys that the step needs.
 func (c *Controller) takeNextStep(ctx context.Context, id string, claim Claim, overdue decide.Overdue, turn []string) error {
 	_, isWanted := c.cluster.Claims()[id]
 	v, w, err := c.load(ctx, id, isWanted)
@@ -270,8 +281,8 @@ func (c *Controller) takeNextStep(ctx context.Context, id string, claim Claim, o
 	return c.take(ctx, v, w, step)
 }
 
-// chooseStep decides. It chooses other members by Secrets that are up to date, and stores them at once, so that no other volume
-// counts on the same space.
+// chooseStep returns the next step of a volume. If the step replaces members, chooseStep decides again from uncached
+// Secrets, and stores the result under the same lock, so that no other volume counts on the same space.
 func (c *Controller) chooseStep(ctx context.Context, v *volume.Volume, w decide.World, overdue decide.Overdue) (decide.Step, error) {
 	next := func(all []*volume.Volume) decide.Step {
 		return decide.Next(v, w, all, c.usage(all).wishes(v, c.wishes()), overdue)

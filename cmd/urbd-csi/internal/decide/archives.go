@@ -8,13 +8,17 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// Readers returns the nodes that can give a frozen view of a volume.
+// This file decides when a volume's backups are due, and which node makes them. An archive (volume.Archive) is what the
+// controller knows of one volume's repository and snapshots.
+
+// Readers returns the nodes that can read a volume for a backup or a clone: those with an UpToDate disk and quorum.
 func (w World) Readers(v *volume.Volume) []string {
 	return namesOf(v.Members, func(m volume.Member) bool { return w.isSource(v, m) && w.Serves(m.Node) })
 }
 
-// Sender returns the node that stores the next backup of a volume, or "". It stays the same, because any other node
-// would have to read all of the volume. The first sender is a node without the pod, which starts on the first member.
+// Sender returns the node that stores the next backup of a volume, or "". It prefers the last sender, because any other
+// node would have to read the whole volume. Otherwise it avoids the node of the pod, and the first member, on which the
+// pod will start.
 func Sender(a *volume.Archive, v *volume.Volume, w World) string {
 	readers, user := w.Readers(v), w.User(v)
 	if len(readers) == 0 {
@@ -61,7 +65,7 @@ func ChoresOf(a *volume.Archive, v *volume.Volume, origin *volume.Snapshot, hasC
 	age, isExpected := BackupAge(a, v, hasClaim, now)
 	isNowhere := a.Newest.IsZero() && (origin == nil || origin.IsDeleted)
 	c.Backup = isExpected && (isNowhere || age >= v.Backup.Period())
-	// Without its volume, nothing can give a snapshot that has failed another instant.
+	// A failed snapshot is listed so that a repeated call cannot take it again. Without the volume that cannot happen.
 	c.Release = a.Names(func(s volume.Snapshot) bool { return s.IsDeleted || isGone && !s.IsReady })
 	c.Close = isGone && a.Version != "" && len(c.Release) == len(a.Snapshots)
 	return c

@@ -9,6 +9,9 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
+// This file computes the health of a volume, as "urbd-csi health", the metrics and the claim's events show it. The
+// members are the volume's nodes, and findings are the problems that "urbdadm health" reports on them.
+
 // Condition says how a volume is for its pods. It has urbd's own findings, and adds what only Kubernetes knows: which nodes
 // the volume should have, where its pods are, and what the driver is going to do.
 func Condition(v *volume.Volume, w World, pods []Pod) (health.Level, string) {
@@ -58,8 +61,8 @@ func condition(v *volume.Volume, w World, pods []Pod, show func(volume.Finding) 
 	return level, strings.Join(texts, " ")
 }
 
-// WorstFindings returns the member whose findings weigh most, with their level. What is critical for a node is so
-// for the volume only if a pod depends on that node.
+// WorstFindings returns the member with the worst findings, their level, and those findings. A critical finding counts
+// only as a warning unless a pod depends on that node.
 func (w World) WorstFindings(v *volume.Volume, pods []Pod) (node string, worst health.Level, findings []volume.Finding) {
 	user := w.User(v)
 	for _, m := range v.Members {

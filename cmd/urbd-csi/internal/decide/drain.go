@@ -7,8 +7,9 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
-// A drain waits for nothing but disruption budgets. So each member has a guard: a pod that does nothing, and whose label puts
-// it under a budget. A node that is cordoned and has no guard has been drained, and may vanish at any time.
+// This file decides which nodes may be drained, and how a node is emptied of its volumes. A drain waits only for
+// disruption budgets. So each node that is a member of a volume has a guard: a pod that does nothing, and whose label
+// puts it under a budget. A node that is cordoned and has no guard has been drained, and may vanish at any time.
 
 // A GuardClass is the label that puts a guard under a disruption budget.
 type GuardClass string
@@ -16,7 +17,7 @@ type GuardClass string
 // These are the classes.
 const (
 	Needed GuardClass = "needed" // Its budget allows no eviction.
-	Spare  GuardClass = "spare"  // Its budget allows one, so that the API server lets only one of two drains through.
+	Spare  GuardClass = "spare"  // Its budget allows one eviction, so that only one of two drains gets through.
 	// Late is Needed on a node that has been drained already. Such a guard is deleted when it is not needed any more.
 	Late GuardClass = "late"
 )
@@ -31,7 +32,8 @@ type Guard struct {
 // Guards returns the guards that the nodes should have. has are those that they have. Both are by the nodes' names.
 func Guards(all []*volume.Volume, w World, has map[string]Guard) map[string]Guard {
 	isLate := func(n *Node) bool { return n.IsCordoned && (has[n.Name].Class == "" || has[n.Name].Class == Late) }
-	// Nodes with late guards are let go one after the other, or they would wait for each other.
+	// gone has the nodes that may vanish now. leaving also has those with a Late guard. A node with a Late guard is
+	// compared with gone only, because two such nodes would otherwise wait for each other.
 	gone, leaving, volumesOf := map[string]bool{}, map[string]bool{}, map[string][]*volume.Volume{}
 	for _, n := range w {
 		gone[n.Name], leaving[n.Name] = n.IsDown || n.IsCordoned && has[n.Name].Class == "", n.IsDown || isLate(n)
@@ -49,7 +51,7 @@ func Guards(all []*volume.Volume, w World, has map[string]Guard) map[string]Guar
 		if isLate(n) {
 			absent = gone
 		}
-		for _, v := range volumesOf[n.Name] { // They come in any order, and the text should stay.
+		for _, v := range volumesOf[n.Name] { // The smallest text is chosen, so that it stays the same from round to round.
 			if reason := w.whyNeeded(v, n, absent); reason != "" && (why == "" || v.ID+" "+reason < why) {
 				why = v.ID + " " + reason
 			}
@@ -70,7 +72,8 @@ func Guards(all []*volume.Volume, w World, has map[string]Guard) map[string]Guar
 	return wanted
 }
 
-// whyNeeded says why a volume cannot do without a node now, or returns "". It can if all other members are well and stay.
+// whyNeeded says why a volume cannot do without a node now, or returns "". The volume can if all its other members are
+// healthy, and none of them is in absent.
 func (w World) whyNeeded(v *volume.Volume, n *Node, absent map[string]bool) string {
 	m, others := v.Member(n.Name), without(v.Members, n.Name)
 	switch isThere := m == nil || !w.IsAway(v, *m); {
@@ -103,7 +106,8 @@ func (w World) whyNeeded(v *volume.Volume, n *Node, absent map[string]bool) stri
 	return ""
 }
 
-// evacuate takes a volume off a node that works. apply makes the new copy before it removes the old one.
+// evacuate moves a volume off a working node that an administrator wants emptied. It evicts the pods first. apply makes
+// the new copy before it removes the old one.
 func (p *placement) evacuate(Overdue) Step {
 	v, w := p.v, p.w
 	for _, m := range v.Members {

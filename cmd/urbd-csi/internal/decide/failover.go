@@ -36,8 +36,9 @@ func (t *Timers) Lasts(id, node, what string, holds bool, least time.Duration) b
 	return t.now.Sub(since) >= least
 }
 
-// Lost returns the nodes whose pods have to move: for the grace period they have been unable to serve the volume, while
-// another member could.
+// Lost returns the nodes whose pods have to move, because for the grace period those nodes have been unable to serve
+// the volume while another member could. A node that is up, and only lacks its daemon or its agent, gets
+// replacementTimeout instead.
 func Lost(v *volume.Volume, w World, t *Timers, gracePeriod time.Duration) (nodes []string) {
 	for _, m := range slices.Concat(v.Members, v.Former) {
 		mayTakeOver := func(other volume.Member) bool {

@@ -12,6 +12,10 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
+// This file chooses the members of a volume: the nodes that get its disks, and the tie-breaker, which only votes.
+// objection rules a node out, and drawbacks ranks the remaining ones. CreateVolume calls Place for a new volume, and
+// the repairs call best for a single replacement.
+
 // membersOf returns how many nodes a volume should have.
 func membersOf(v *volume.Volume) int {
 	if v.HasWitness() {
@@ -20,7 +24,8 @@ func membersOf(v *volume.Volume) int {
 	return 3
 }
 
-// FitsWitness reports whether a volume is as the cluster's witness wants it, which may be nil. Three disks need none.
+// FitsWitness reports whether a volume has the witness that it should have. wanted is the cluster's witness, or nil. A
+// volume with three disks needs none.
 func FitsWitness(v *volume.Volume, wanted *volume.Witness) bool {
 	if wanted == nil || v.Copies > 2 {
 		return !v.HasWitness()
@@ -37,7 +42,7 @@ type Wishes struct {
 	Pods     []Pod    // Those that use the volume.
 	Readers  []string // These nodes can read the source of a new clone, so one of them has to be a member.
 
-	Witness          *volume.Witness // That of the cluster, or nil.
+	Witness          *volume.Witness // The cluster's witness, or nil.
 	WitnessAddresses []netip.Addr
 	KeepsWitness     bool // The cluster's witness is not known, so each volume keeps the one that it has.
 }
@@ -79,16 +84,18 @@ func Place(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes) ([]vo
 	return p.chosen, nil
 }
 
+// lacksReader reports whether the volume is a clone, and none of the members chosen so far can read its source.
 func (p *placement) lacksReader() bool {
 	return len(p.wishes.Readers) > 0 && !slices.ContainsFunc(p.chosen, func(m volume.Member) bool { return slices.Contains(p.wishes.Readers, m.Node) })
 }
 
+// A placement has all that is needed to choose members for the volume v.
 type placement struct {
 	v      *volume.Volume
 	w      World
-	all    []*volume.Volume
+	all    []*volume.Volume // The volumes that have a Secret.
 	wishes Wishes
-	chosen []volume.Member
+	chosen []volume.Member // The members so far, which best does not choose again.
 }
 
 // Free returns the bytes that a node which answers has left, when the disks that the Secrets want have been made. The group
@@ -110,7 +117,7 @@ func Free(n *Node, all []*volume.Volume, group string) int64 {
 	return free
 }
 
-// Lack says that a node has not so many bytes left, or returns "".
+// Lack explains why a node lacks room for that many bytes, or returns "" if it has the room.
 func Lack(n *Node, all []*volume.Volume, group string, bytes int64) string {
 	if _, exists := n.Report.Groups[group]; group != "" && !exists {
 		return "It has no volume group " + group + " that it may use. Make that there, and name it in the chart's csi.volumeGroups."
@@ -194,7 +201,7 @@ func (w World) SectorOf(v *volume.Volume) int {
 // NewSector returns the sector size of a new volume. Our file systems work with large sectors, and then any disk will do. What
 // a pod puts on a raw device may need small ones.
 func NewSector(v *volume.Volume, w World) int {
-	if v.Sector > 0 { // Its data have been written for that.
+	if v.Sector > 0 { // The volume is filled from a source that has this sector size.
 		return v.Sector
 	}
 	isLarge := func(m volume.Member) bool {
@@ -219,7 +226,7 @@ func (p *placement) isChosen(n *Node) bool {
 	return slices.ContainsFunc(p.chosen, func(m volume.Member) bool { return m.Node == n.Name })
 }
 
-// best returns the next member.
+// best returns the most suitable node that is not chosen yet.
 func (p *placement) best(withDisk bool) (m volume.Member, isFound bool) {
 	nodes := slices.DeleteFunc(p.w.Sorted(), func(n *Node) bool { return p.isChosen(n) || p.objection(n, withDisk) != "" })
 	if len(nodes) == 0 {

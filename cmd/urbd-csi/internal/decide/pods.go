@@ -7,6 +7,10 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
+// This file decides where the pods of a volume may run, and changes the volume's members (its nodes) to suit a pod. The
+// scheduler follows a label on the Nodes, and MayRun says which Nodes get it. join, demote and addDisk are among the
+// steps that Next tries.
+
 // A Pod is one that uses a volume. The zero value stands for a pod that may come.
 type Pod struct {
 	Node    string // It is empty until the pod is scheduled.
@@ -14,10 +18,10 @@ type Pod struct {
 	IsStuck bool   // The scheduler has found no node for it.
 	// CanRun goes by taints, selectors and readiness. If it is nil, the pod has no tolerations and no selectors.
 	CanRun  func(node string) bool
-	Volumes []*volume.Volume // All of ours that it uses.
+	Volumes []*volume.Volume // All of the driver's volumes that the pod uses.
 }
 
-// fits reports whether the pod could start on a node, which may be nil, if that had its volumes.
+// fits reports whether the pod could start on the node n, if n had its volumes. n may be nil.
 func (p Pod) fits(n *Node) bool {
 	if n == nil || n.IsEvacuated {
 		return false
@@ -59,7 +63,7 @@ func (w World) hasHome(v *volume.Volume, p Pod, withDisk bool) bool {
 	})
 }
 
-// isUsedBeside reports whether a pod has a volume on another node than this one.
+// isUsedBeside reports whether a volume is in use on another node than the given one.
 func (w World) isUsedBeside(v *volume.Volume, node string) bool {
 	user := w.User(v)
 	return user != "" && user != node
@@ -78,7 +82,7 @@ func MayRun(v *volume.Volume, w World, pods []Pod, overdue Overdue) (nodes []str
 		case m.Node == user || hasPodOn(pods, m.Node) && !n.IsDown: // The kubelet looks at the label again when it mounts.
 			holders = append(holders, m.Node)
 		case !w.Copy(m.Node, v.ID).IsQuorate():
-			if slices.Contains(n.Labels, v.ID) { // Nothing is known against it.
+			if slices.Contains(n.Labels, v.ID) { // The node's state is unknown, so it keeps a label that it has.
 				unknown = append(unknown, m.Node)
 			}
 		case w.isSource(v, m):
@@ -111,8 +115,8 @@ func (w World) canLeave(p Pod) bool {
 	return false
 }
 
-// join gives a pod that no member can run another node, which takes the place of a member. The pod need not wait for a
-// copy there, because a node serves the volume as soon as it is connected.
+// join makes another node a member in place of the least useful one, if no member can run a waiting pod. The pod need
+// not wait for a copy there, because a node serves the volume as soon as it is connected.
 func (p *placement) join(Overdue) Step {
 	v, w, pod := p.v, p.w, firstPod(p.wishes.Pods)
 	isStarting := func(m volume.Member) bool { return hasPodOn(p.wishes.Pods, m.Node) && !w.IsAway(v, m) }
@@ -131,8 +135,8 @@ func (p *placement) join(Overdue) Step {
 	return p.exchange(out, memberOn(host, out.Disk), fmt.Sprintf("No member can run its pod, so %s takes the place of %s.", host.Name, out.Node))
 }
 
-// demote ends a Primary that has no pod, and keeps a pod from the other members. An interrupted rescue leaves such a Primary,
-// and so does a repair by hand.
+// demote demotes a Primary that has no pod, and whose role keeps a waiting pod off the other members. An interrupted
+// rescue leaves such a Primary, and so does a repair by hand.
 func (p *placement) demote(overdue Overdue) Step {
 	if user := p.w.User(p.v); overdue.Idle && user != "" && !hasPodOn(p.wishes.Pods, user) && p.w.IsWhole(p.v) {
 		return Step{Action: Demote, Node: user}
@@ -140,7 +144,7 @@ func (p *placement) demote(overdue Overdue) Step {
 	return Step{}
 }
 
-// dispensable returns the member that a volume misses least.
+// dispensable returns the member whose loss would harm a volume least.
 func (w World) dispensable(v *volume.Volume) volume.Member {
 	worth := func(m volume.Member) []int64 {
 		return []int64{count(!w.IsAway(v, m)), count(m.Disk), count(w.isSource(v, m))}
@@ -148,7 +152,8 @@ func (w World) dispensable(v *volume.Volume) volume.Member {
 	return slices.MinFunc(v.Members, func(a, b volume.Member) int { return slices.Compare(worth(a), worth(b)) })
 }
 
-// hostFor returns the node that all volumes of a pod can have as a member, or nil. Each of them comes to the same node.
+// hostFor returns a node that can be a member of all volumes of a pod, or nil. It returns the same node for each of
+// those volumes.
 func (p *placement) hostFor(pod Pod) (host *Node) {
 	var least []int64
 	volumes := append(slices.DeleteFunc(slices.Clone(pod.Volumes), func(o *volume.Volume) bool { return o.ID == p.v.ID || len(o.Members) == 0 }), p.v)
@@ -185,7 +190,7 @@ func (p *placement) addDisk(overdue Overdue) Step {
 	next := v.Next()
 	next.Changing = true
 	var recipient *volume.Member
-	for i, m := range next.Members { // The member that has joined last is the one that a pod has asked for.
+	for i, m := range next.Members { // The last match wins, because the newest member is the one that joined for a pod.
 		if (lacksDisk || m.Node == user) && p.mayGetDisk(m) && (recipient == nil || recipient.Node != user) {
 			recipient = &next.Members[i]
 		}

@@ -7,9 +7,12 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
-// The nodes' records stand in for a Secret that is lost or old. But root on a node can write any record there. So a record
-// counts only if two of its members have the very same one, which only the controller brings about. The last node that has
-// a record is believed alone, if no other node's data are at stake.
+// This file decides whether a volume's Secret or its nodes are right when they disagree. A record (volume.Volume) is
+// the volume's definition. It is stored in the Secret and on each member, and its generation rises with each change.
+//
+// The nodes' records stand in for a Secret that is lost or old, as after a restore of etcd. But root on a node can
+// forge a record. So a record counts only if two of its members have the very same one, which only the controller
+// brings about. If just one node still has a record, that record counts if it endangers no other node's data.
 
 // farthestGeneration bounds how far a node's record can push the Secret's generation, which must never wrap.
 const farthestGeneration = 1 << 32
@@ -31,10 +34,10 @@ func (w World) nodesWithRecord(r *volume.Volume, members []volume.Member) (nodes
 	return nodes
 }
 
-// isSilent reports whether a member may have something that its agent has not told.
+// isSilent reports whether a member's Node exists and its agent does not answer, so that its files are unknown.
 func (w World) isSilent(m volume.Member) bool { return w[m.Node] != nil && !w.Answers(m.Node) }
 
-// hasSilentAgent reports whether any node may have something that is not known.
+// hasSilentAgent reports whether the agent of any node does not answer.
 func (w World) hasSilentAgent() bool {
 	return slices.ContainsFunc(w.Sorted(), func(n *Node) bool { return n.Topology != "" && n.Report == nil })
 }
@@ -71,21 +74,21 @@ func (w World) ahead(v *volume.Volume) (nodes []string) {
 	return nodes
 }
 
-// Overtaken returns what has to replace a Secret that is older than the nodes' record, or nil.
+// Overtaken returns the record that has to replace the Secret v because the nodes have a newer one, or nil.
 func (w World) Overtaken(v *volume.Volume) *volume.Volume {
 	if v.Phase == volume.Deleting {
 		return nil
 	}
 	if r := w.Recorded(v.ID); r != nil && r.Number == v.Number && r.IsNewer(v) {
-		if !w.succeeds(r, v) { // The Secret may be old, so it must overwrite no record.
+		if !w.succeeds(r, v) { // r is unconfirmed, but v may be old, so v must not overwrite any record either.
 			return nil
 		}
 		newer := *r
 		newer.Version = v.Version
 		return &newer
 	}
-	// A record that stays alone although all nodes have been heard is forged, or was told to only one node before etcd
-	// was restored. The Secret gets a later generation, so that this node takes requests again.
+	// A newer record that only one node has, although all nodes have answered, is forged, or reached only that node
+	// before etcd was restored. The Secret gets a later generation, so that this node accepts requests again.
 	ahead := w.ahead(v)
 	if len(ahead) != 1 {
 		return nil
@@ -102,7 +105,8 @@ func (w World) Overtaken(v *volume.Volume) *volume.Volume {
 	return next
 }
 
-// succeeds reports whether the members of a Secret bear a later record out: one of them has it, or all have left the volume.
+// succeeds reports whether the newer record r is a credible successor of the Secret v: one of v's members has r, or all
+// of them have left the volume. Any record succeeds a damaged Secret.
 func (w World) succeeds(r, v *volume.Volume) bool {
 	mayStay := func(m volume.Member) bool { return w.isSilent(m) || w.record(m.Node, v.ID) != nil }
 	isConfirmed := len(w.nodesWithRecord(r, r.Members)) > 1
@@ -111,7 +115,7 @@ func (w World) succeeds(r, v *volume.Volume) bool {
 	return v.Check() != nil || haveLeft || oneHasIt
 }
 
-// Dispute says how a Secret disagrees with the nodes in a way that no generation settles, or returns "".
+// Dispute describes a conflict between a Secret and the nodes that needs an administrator, or returns "".
 func (w World) Dispute(v *volume.Volume) string {
 	const remake = "Delete the Secret, which is then made anew from the nodes."
 	if v.Check() != nil {

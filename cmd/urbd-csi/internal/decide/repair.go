@@ -9,6 +9,14 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
+// This file chooses the next step that brings a volume closer to what it should be. The controller calls Next for each
+// volume in each round, with the volume's record (its definition, from the Secret) and the agents' reports. A change of
+// the members, the volume's nodes, takes several rounds: Replace stores the new members, Apply has "urbdadm apply"
+// reconfigure the resource, and Remove or Trim cleans the old node.
+//
+// The methods of placement that take an Overdue are the candidates for the next step. Next tries them in order of
+// urgency, and each returns the zero Step if it has nothing to do.
+
 const (
 	// failureGracePeriod lets a disk be attached after a boot, and a Node be registered again.
 	failureGracePeriod = 30 * time.Second
@@ -45,13 +53,13 @@ type Step struct {
 	Why    string // A sentence for the event of a Replace.
 }
 
-// Overdue is what has lasted too long.
+// Overdue lists the conditions of a volume that have outlasted their grace periods.
 type Overdue struct {
-	Members  []string
-	Creation bool
-	Start    bool // A pod finds no node, although the volume is free.
-	Idle     bool // A pod finds no node, while a node without a pod is Primary.
-	Remote   bool // A pod runs on a node without a disk, and cannot run on one that has its data.
+	Members  []string // The nodes that stay away, or whose disks stay failed.
+	Creation bool     // The volume is still being created, and no node works on it.
+	Start    bool     // A pod finds no node, although the volume is free.
+	Idle     bool     // A pod finds no node, while a node without a pod is Primary.
+	Remote   bool     // A pod runs on a node without a disk, and cannot run on one that has its data.
 }
 
 // OverdueOf finds the conditions of a volume that have outlasted their grace periods. A cordoned node is away on
@@ -109,13 +117,14 @@ func Next(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, overdu
 	return Step{}
 }
 
+// nextOfDeletion removes a volume from one node after the other, and forgets it when all nodes are known to be clean.
 func nextOfDeletion(v *volume.Volume, w World) Step {
 	holders, known := w.Holders(v.ID), slices.Concat(v.Members, v.Former)
 	isKnown := func(name string) bool { return len(without(known, name)) < len(known) }
 	// A node that the Secret does not list comes last, so that it cannot hold the others up.
 	slices.SortStableFunc(holders, func(a, b string) int { return int(count(isKnown(b)) - count(isKnown(a))) })
 	if i := slices.IndexFunc(holders, func(name string) bool { return isKnown(name) && w.Copy(name, v.ID).IsPrimary }); i >= 0 {
-		return Step{Action: Remove, Node: holders[i]} // It refuses if a pod has the volume, and then the others stay too.
+		return Step{Action: Remove, Node: holders[i]} // The Primary refuses if a pod has the volume, and then the others keep it too.
 	}
 	if i := slices.IndexFunc(holders, w.Serves); i >= 0 {
 		return Step{Action: Remove, Node: holders[i]}
@@ -126,7 +135,7 @@ func nextOfDeletion(v *volume.Volume, w World) Step {
 	return Step{Action: Forget}
 }
 
-// follow notes the addresses at which the members are now. It waits while one has the address of a member that is away.
+// follow stores the new addresses of members that have moved. It waits while two members would have the same address.
 func (p *placement) follow(Overdue) Step {
 	if !slices.ContainsFunc(p.v.Members, p.w.HasMoved) {
 		return Step{}
@@ -166,7 +175,8 @@ func (p *placement) changeWitness(Overdue) Step {
 	return Step{Action: Replace, Volume: next, Why: m.Node + " joins as the tie-breaker, in the place of the witness."}
 }
 
-// replace finds another node for what an overdue member had. Without a spare node, the tie-breaker gets the disk.
+// replace moves the disk or the vote of an overdue member to a spare node. Without a spare node, the tie-breaker gets
+// the disk.
 func (p *placement) replace(overdue Overdue) Step {
 	v, w := p.v, p.w
 	for i, m := range v.Members {
@@ -208,8 +218,8 @@ func (p *placement) replace(overdue Overdue) Step {
 	return Step{}
 }
 
-// besideWitness returns the node on which a volume's witness runs, if that could have a disk. It would have two votes then, so
-// the volume has to give its witness up. A second copy is worth more.
+// besideWitness returns the node on which a volume's witness runs, if that node could have a disk. The machine would
+// then have two votes, so the volume has to give its witness up. A second copy is worth more than the witness.
 func (p *placement) besideWitness() (m volume.Member, isFound bool) {
 	if !p.v.HasWitness() {
 		return m, false
@@ -237,7 +247,8 @@ func without(all []volume.Member, node string) []volume.Member {
 	return slices.DeleteFunc(slices.Clone(all), func(m volume.Member) bool { return m.Node == node })
 }
 
-// converge gives the members what the Secret wants, also those that were installed anew.
+// converge gives the record to members that have an older one or none, and runs apply if the resource differs from the
+// Secret, as on a node that was installed anew.
 func (p *placement) converge(overdue Overdue) Step {
 	v, w := p.v, p.w
 	for _, m := range v.Members {
@@ -259,7 +270,8 @@ func (p *placement) converge(overdue Overdue) Step {
 	return Step{}
 }
 
-// IsWhole reports whether the members say that they are as the Secret wants them, and know no other node.
+// IsWhole reports whether a volume needs no repair: all members have quorum, are connected to each other and to no
+// other node, and all disks are UpToDate.
 func (w World) IsWhole(v *volume.Volume) bool {
 	for _, m := range v.Members {
 		c := w.Copy(m.Node, v.ID)
@@ -275,7 +287,7 @@ func (w World) IsWhole(v *volume.Volume) bool {
 
 func reachesWitness(c *volume.Copy) bool { return c.Witness != nil && c.Witness.IsConnected }
 
-// clean removes what a whole volume does not need any more.
+// clean removes the leftovers of former members, and the disks of tie-breakers, once the volume is whole.
 func (p *placement) clean(Overdue) Step {
 	v, w := p.v, p.w
 	if !w.IsWhole(v) {

@@ -9,6 +9,10 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
+// This file has the decisions of "urbd-csi rescue" and "urbd-csi remove". A rescue is for a volume that has lost two of
+// its three votes for good: an administrator forces the last disk to go on, and the controller rebuilds the other
+// copies from it. The members are the volume's nodes.
+
 // isLost reports whether a member has nothing of a volume any more: its Node is deleted, or it was installed anew.
 func (w World) isLost(v *volume.Volume, m volume.Member) bool {
 	c := w.Copy(m.Node, v.ID)
@@ -24,7 +28,7 @@ func namesOf(members []volume.Member, fits func(volume.Member) bool) (nodes []st
 	return nodes
 }
 
-// survivors returns the members whose disks have all data of some moment.
+// survivors returns the members whose disks are consistent, although they may lack the last writes.
 func (w World) survivors(v *volume.Volume) []string {
 	return namesOf(v.Members, func(m volume.Member) bool {
 		c := w.Copy(m.Node, v.ID)
@@ -54,8 +58,8 @@ func (w World) WhyKept(id string, hasSecret bool) string {
 	return ""
 }
 
-// Rescue returns the node that a volume goes on from, and the next generation if members have to be replaced. chosen is the
-// node that the administrator has named, or "".
+// Rescue returns the node whose disk a volume goes on from, and the volume's next record if members have to be
+// replaced. chosen is the node that the administrator has named, or "".
 func Rescue(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes, chosen string) (node string, next *volume.Volume, _ error) {
 	isUnheard := func(m volume.Member) bool {
 		return !w.isLost(v, m) && (!w.Serves(m.Node) || !w.Copy(m.Node, v.ID).IsUp)
@@ -109,12 +113,12 @@ func (w World) hasLostWitness(v *volume.Volume) bool {
 	})
 }
 
-// withoutDeleted returns the next generation, in which other nodes stand for the members whose Nodes are deleted. It returns
-// nil if there are no such members, or if no second node has room.
+// withoutDeleted returns the volume's next record, in which other nodes replace the members whose Nodes are deleted. It
+// returns nil if there are no such members, or if no second node has room.
 func (p *placement) withoutDeleted() *volume.Volume {
 	v, w, next := p.v, p.w, p.v.Next()
 	p.chosen = slices.Clone(v.Members)
-	if w.hasLostWitness(v) { // It could give no new node a key. changeWitness gives the volume its third vote again.
+	if w.hasLostWitness(v) { // A lost witness cannot admit a new node. changeWitness restores the third vote later.
 		next.Witness = &volume.Witness{}
 	}
 	for _, m := range v.Members {

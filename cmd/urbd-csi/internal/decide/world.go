@@ -12,8 +12,9 @@
 //	archives.go   which node stores a backup, and when
 //	condition.go  the health that people are shown
 //
-// No decision can lose a write: a majority elects the Primary, and apply refuses to remove the last good copy. Only the
-// removal of a copy depends on this package, and that needs DeleteVolume or a volume that is whole without the copy.
+// A wrong decision rarely endangers data, because a majority elects the Primary, and "urbdadm apply" refuses to remove
+// the last good copy. Only the deletion of a copy has no such safeguard. It is decided only after DeleteVolume, or for a
+// volume that is whole without that copy.
 package decide
 
 import (
@@ -25,30 +26,38 @@ import (
 	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
 )
 
+// This file has the controller's picture of the cluster, and the questions that the other files ask of it. Each volume
+// has a record (volume.Volume): its definition, which is stored in a Secret of Kubernetes and on each of its members. A
+// member is a node of the volume, with or without a disk. Kubernetes and the World know a member by its Node, and the
+// daemons know it by its Host.
+
 // A Node is a Kubernetes Node, together with the last report of its agent.
 type Node struct {
 	Name        string
 	Topology    string // The value of volume.NodeLabel. It is empty if no agent has ever run there.
 	Address     netip.Addr
-	Network     netip.Prefix // That of the replication, if it is not that of Address.
+	Network     netip.Prefix // The network for replication. If it is invalid, the node replicates over Address.
 	Zone        string
 	IsCordoned  bool     // Somebody is about to drain it, or has done so.
 	IsDown      bool     // Kubernetes does not call it Ready.
 	IsEvacuated bool     // An administrator wants it to have no volumes.
 	IsClosed    bool     // A pod without tolerations and selectors cannot start there.
-	LacksGuard  bool     // No guard runs there.
+	LacksGuard  bool     // The node has no running guard, the pod that blocks a drain.
 	Labels      []string // The ids of the volumes whose label it has.
 
-	Report   *volume.Report   // It is nil if the agent does not answer.
-	Findings *volume.Findings // It is nil if the agent has not been asked, or is too old for that.
-	// Refuses says that the machine is up, and that no agent listens there. That is so while its pod is replaced.
+	Report *volume.Report // It is nil if the agent does not answer.
+	// The problems that "urbdadm health" finds there. It is nil if the agent has not been asked, or does not answer.
+	Findings *volume.Findings
+	// Refuses says that the machine refuses the TCP connection: it is up, but no agent listens, as while the agent's
+	// pod is replaced.
 	Refuses   bool
-	Silence   string // Why Report is nil.
-	Declines  bool   // The agent has answered with an error, which is in Silence.
-	SilentFor time.Duration
+	Silence   string        // The error of the last request, if Report is nil.
+	Declines  bool          // The agent has answered with an error, which is in Silence.
+	SilentFor time.Duration // How long Report has been nil.
 }
 
-// Peering returns the address over which a node that answers replicates. It is invalid if the node has none in the network.
+// Peering returns the address over which a node replicates, which is invalid if the node has none in Network. The node
+// must have a Report.
 func (n *Node) Peering() netip.Addr {
 	if !n.Network.IsValid() {
 		return n.Address
@@ -125,7 +134,8 @@ func (w World) Primary(v *volume.Volume) string {
 	return ""
 }
 
-// User returns the node that serves a volume to its pods, or "". Unlike Primary it passes over a node that has been cut off.
+// User returns the node that serves a volume to its pods, or "". Unlike Primary, it ignores a Primary that has been cut
+// off.
 func (w World) User(v *volume.Volume) string {
 	for _, m := range v.Members {
 		for _, other := range v.Members {
@@ -143,6 +153,7 @@ func (w World) HasSource(v *volume.Volume) bool {
 	return slices.ContainsFunc(v.Members, func(m volume.Member) bool { return w.isSource(v, m) })
 }
 
+// isSource reports whether a member has an UpToDate disk, and quorum.
 func (w World) isSource(v *volume.Volume, m volume.Member) bool {
 	c := w.Copy(m.Node, v.ID)
 	return m.Disk && c.IsQuorate() && c.IsGood
@@ -176,9 +187,12 @@ func (w World) HasMoved(m volume.Member) bool {
 	return now.IsValid() && now != m.Address && now.Is4() == m.Address.Is4()
 }
 
-// IsUnused reports whether no pod can have had a volume. CreateVolume answers only when most members have recorded that
-// it is ready, so most members without such a record prove that it has not. But a Secret may be so old that its members
-// have been replaced since, so one of them has to know the volume, or else all other nodes have to answer.
+// IsUnused reports whether it is certain that no pod has used a volume, so that its creation may start over.
+//
+// CreateVolume succeeds only after a majority of the members has stored the record as ready. So if a majority answers
+// and no node has such a record, CreateVolume has not succeeded. That proof needs the right members, and a Secret from
+// a restored etcd may name former ones. So one of the members must still have files of the volume, or else all other
+// nodes must answer too.
 func (w World) IsUnused(v *volume.Volume) bool {
 	answers, isKnown, othersAnswer := 0, false, true
 	for _, n := range w {

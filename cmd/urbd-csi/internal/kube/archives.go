@@ -11,6 +11,8 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
+// This file stores each volume's archive, the list of its snapshots and the state of its backups, in a Secret.
+
 const (
 	archiveLabel  = "urbd.github.io/archive" // Its value is the volume's id.
 	archiveKey    = "archive"
@@ -25,7 +27,7 @@ func archiveOf(s *core.Secret) (*volume.Archive, error) {
 	return a, nil
 }
 
-// Archives returns those whose Secrets can be read.
+// Archives returns the cached archives, without those whose Secrets are damaged.
 func (c *Cluster) Archives() (all []*volume.Archive) {
 	for _, object := range c.archives.List() {
 		if a, err := archiveOf(object.(*core.Secret)); err == nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/urbd/urbd/internal/atomicfile"
 )
 
-// agentsPrefix begins the keys under which the controllers' Secret has the agents' files too. So one write makes both sides,
-// and two controllers that start at once cannot make halves that do not fit.
+// agentsPrefix begins the keys under which the controllers' Secret also has the agents' files. One write thus creates
+// the certificates of both sides, so two controllers that start at once cannot create halves that do not match.
 const agentsPrefix = "agent-"
 
 // Certify makes the Secrets PREFIX-controller and PREFIX-agent unless both exist, and copies the controller's files into dir.

@@ -17,12 +17,18 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
+// This file makes the guards, pods that do nothing and only block the drain of a node that a volume needs.
+// decide.Guards says which class each guard shall have. One PodDisruptionBudget covers the classes Needed and Late, and
+// allows no eviction. Another covers the class Spare, and allows one. Guards and budgets are changed in an order that
+// never allows an additional eviction in between.
+
 const (
 	guardClassLabel = "urbd.github.io/guard" // Its value is a decide.GuardClass.
 	whyAnnotation   = "urbd.github.io/why"
 )
 
-// Guard reads the guards, and makes them as plan says. They and their budgets belong to the chart's PodTemplate, and go with it.
+// Guard reads the guards, and changes them to what plan returns. The chart's PodTemplate owns the guards and their
+// budgets, so they are deleted with it.
 func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Guard) map[string]decide.Guard) error {
 	if c.GuardTemplate == "" {
 		return nil
@@ -36,8 +42,9 @@ func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Gua
 		return err
 	}
 	wanted, spare := plan(has), 0
-	// A budget that wants all its guards allows no eviction. If it wanted more, monitors would raise an alert. It is raised
-	// before a guard joins it, and lowered by the call after the one in which a guard has left.
+	// A budget whose minAvailable equals its number of guards allows no eviction. A higher value would raise alerts in
+	// monitoring. So the value is raised before a guard joins the budget, and lowered in the call after the one in
+	// which a guard has left.
 	held := map[string]bool{}
 	for _, guards := range []map[string]decide.Guard{has, wanted} {
 		for node, g := range guards {
@@ -49,8 +56,8 @@ func (c *Cluster) Guard(ctx context.Context, plan func(has map[string]decide.Gua
 	if err := c.setBudget(ctx, template, len(held), decide.Needed, decide.Late); err != nil {
 		return err
 	}
-	// No second eviction may become possible on the way. So guards leave the budget that allows one before that is lowered,
-	// and join it after it has been raised.
+	// Guards leave the budget of Spare before its minAvailable is lowered, and join it after that has been raised. The
+	// other order would allow a second eviction for a moment.
 	var isUnsafe bool
 	var errs []error
 	for node, p := range pods {
@@ -124,7 +131,8 @@ func (c *Cluster) addGuard(ctx context.Context, t *core.PodTemplate, node string
 	return c.core.Post().Namespace(c.namespace).Resource("pods").Body(p).Do(ctx).Error()
 }
 
-// changeGuard deletes a guard for the zero value. An upgrade gives it the new image in place, so that its node is never unguarded.
+// changeGuard gives a guard's pod the class g, or deletes the pod if g is the zero value. After an upgrade it patches
+// the image in place, so that the node is never unguarded.
 func (c *Cluster) changeGuard(ctx context.Context, t *core.PodTemplate, p *core.Pod, g decide.Guard) error {
 	container := t.Template.Spec.Containers[0]
 	if g.Class == "" {

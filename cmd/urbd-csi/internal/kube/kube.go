@@ -40,11 +40,12 @@ const (
 	byGuard = "guard"
 )
 
-// A Cluster is a controller.Cluster.
+// A Cluster implements controller.Cluster with the API server and informer caches.
 type Cluster struct {
 	namespace             string
 	core, leases, budgets *rest.RESTClient
-	// GuardTemplate names the PodTemplate of the guards. Without one, nothing holds a drain.
+	// GuardTemplate names the PodTemplate of the guards, the pods that block a drain (guards.go). If it is empty, there
+	// are no guards.
 	GuardTemplate string
 
 	nodes, pods, volumes, secrets, archives cache.Indexer
@@ -105,7 +106,7 @@ func Connect(ctx context.Context, config *rest.Config, namespace string) (*Clust
 	return c, nil
 }
 
-// slim drops what the caches do not need.
+// slim drops the fields that the controller does not read from an object, to keep the caches small.
 func slim(object any) (any, error) {
 	switch o := object.(type) {
 	case *core.Node:

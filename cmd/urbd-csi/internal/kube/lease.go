@@ -12,6 +12,9 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
+// This file elects the leader of the two controllers by a Lease. Unlike in client-go's election, a controller also
+// takes the Lease from a live holder that reaches fewer agents than it does.
+
 const (
 	leaseName = "urbd-csi"
 	// Another controller takes a Lease that has not changed for leaseDuration. Its holder gives up after leaseDeadline.
@@ -41,12 +44,13 @@ type lease struct {
 	*Cluster
 	self       string
 	reach      func() int
-	version    string // The Lease has had it since seen, by our own clock.
-	seen       time.Time
-	matched    time.Time // The holder has heard fewer agents than we do since then.
-	isAnothers bool
+	version    string    // The resource version of the Lease when it was last read.
+	seen       time.Time // When that version was first read, by our own clock.
+	matched    time.Time // The last time at which the holder reached at least as many agents as we did.
+	isAnothers bool      // The last write found that another controller rightly holds the Lease.
 }
 
+// hold calls lead, and renews the Lease until it is lost or ctx ends. since is when the successful write began.
 func (l *lease) hold(ctx context.Context, since time.Time, lead func(context.Context)) {
 	term, end := context.WithCancel(ctx)
 	defer end()
@@ -64,7 +68,7 @@ func (l *lease) hold(ctx context.Context, since time.Time, lead func(context.Con
 	}
 }
 
-// write gives the Lease a holder, unless it is another's, and reports whether it has.
+// write sets the holder of the Lease, unless another controller holds it, and reports whether it has succeeded.
 func (l *lease) write(ctx context.Context, holder string) bool {
 	ctx, cancel := context.WithTimeout(ctx, leaseDeadline/2)
 	defer cancel()

@@ -13,14 +13,16 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
+// This file stores each volume's record, its definition (volume.Volume), in a Secret.
+
 const (
 	secretLabel  = "urbd.github.io/volume" // Its value is the volume's id.
 	secretKey    = "volume"
 	secretPrefix = "volume-" // The number follows, so making the Secret reserves it.
 )
 
-// volumeOf returns nil for a Secret with another kind of name. Of a damaged one it returns the number and perhaps the id,
-// in a generation that every node's record overtakes.
+// volumeOf decodes the Secret of a volume, and returns nil for a Secret with another kind of name. For a damaged Secret
+// it returns only the number and perhaps the id, with generation 0, so that any node's record replaces it.
 func volumeOf(s *core.Secret) *volume.Volume {
 	digits, _ := strings.CutPrefix(s.Name, secretPrefix)
 	number, err := strconv.Atoi(digits)

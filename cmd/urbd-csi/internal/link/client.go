@@ -20,6 +20,9 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
+// This file has the controller's side of the link: one method for each request to an agent. It also has the relay,
+// through which urbdadm reaches the agents in place of ssh.
+
 // A Target is the agent of a node.
 type Target struct {
 	Node    string         `json:"Node"`
@@ -47,7 +50,8 @@ func NewClient(tlsDir string) *Client {
 	return &Client{http.Client{Transport: &http.Transport{DialTLSContext: dial, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}}}
 }
 
-// send returns a good answer.
+// send makes one request. It returns a Refusal if the agent answers with an error, and an error if the agent's release
+// is incompatible.
 func (c *Client) send(ctx context.Context, to Target, method, path string, body []byte, upgrade string) (*http.Response, error) {
 	q, err := http.NewRequestWithContext(ctx, method, "https://"+to.Address.String()+"/v1/"+path, bytes.NewReader(body))
 	if err != nil {
@@ -76,7 +80,7 @@ func (c *Client) send(ctx context.Context, to Target, method, path string, body 
 	return r, nil
 }
 
-// get also returns the level of the agent.
+// get decodes the JSON at a path into into, and returns the protocol level of the agent's release.
 func (c *Client) get(ctx context.Context, from Target, path string, into any) (release.Level, error) {
 	r, err := c.send(ctx, from, http.MethodGet, path, nil, "")
 	if err != nil {
@@ -90,8 +94,8 @@ func (c *Client) get(ctx context.Context, from Target, path string, into any) (r
 	return levelOf(r.Header), jsonform.Unmarshal(text, into)
 }
 
-// Report asks an agent what its node has of one volume, or with "" of all. It may tell of more.
-// A record that is impossible counts as lost.
+// Report asks an agent what its node has of one volume, or with "" of all. The answer may include further volumes. An
+// invalid record of a volume is dropped, as if the node had lost it.
 func (c *Client) Report(ctx context.Context, from Target, only string) (r *volume.Report, err error) {
 	r = &volume.Report{}
 	if r.Level, err = c.get(ctx, from, "report?volume="+url.QueryEscape(only), r); err != nil {
@@ -151,7 +155,8 @@ func (c *Client) Task(ctx context.Context, to Target, t *task.Task) (o task.Outc
 // RoutesEnv is the variable in which the relay finds its Routes, as JSON.
 const RoutesEnv = "URBD_CSI_ROUTES"
 
-// Routes lead one run of urbdadm to the agents.
+// Routes tell the relay of one run of urbdadm how to reach the agent of each host. ID is the volume to which that run
+// is confined.
 type Routes struct {
 	TLSDir string            `json:"TLSDir"`
 	ID     string            `json:"ID"`

@@ -16,36 +16,43 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
+// This file has the agent's side of the link. Each request names the node that it is meant for and the protocol level
+// of the controller's release, and is refused if either does not fit. Most requests bring a volume's record, which is
+// its definition (volume.Volume).
+
 // A Verb is what an agent is asked to do with a volume. Each may be repeated.
 type Verb string
 
 // The verbs.
 const (
-	Keep    Verb = "keep"    // stores the record, and makes or enlarges the disk
+	Keep    Verb = "keep"    // stores the volume's record on the node, and makes or enlarges the disk
 	Format  Verb = "format"  // makes the file system of a new volume
-	Rejoin  Verb = "rejoin"  // brings up a volume that is being filled
-	Trim    Verb = "trim"    // removes the disk of a tie-breaker
+	Rejoin  Verb = "rejoin"  // brings up a volume that is still getting its first data, after a reboot
+	Trim    Verb = "trim"    // deletes the disk of a node that has become the tie-breaker
 	Remove  Verb = "remove"  // removes all of the volume
 	Force   Verb = "force"   // promotes the node with the last disk, without quorum
 	Unforce Verb = "unforce" // demotes it again, unless the volume is mounted
 )
 
 const (
-	nodeHeader = "Urbd-Node" // Another node may have got the address of the one that is meant.
+	nodeHeader = "Urbd-Node" // It names the intended node, because another node may have taken over its address.
 	planStream = "urbd-init-node"
 	bodyLimit  = 16 << 20
 )
 
 // An Agent answers the controller.
 type Agent interface {
-	// Report has the copy of one volume, or with "" those of all.
+	// Report says what the node has of the volume id, or of all volumes if id is "".
 	Report(id string) (*volume.Report, error)
+	// Findings returns the problems that "urbdadm health" and the agent find on the node.
 	Findings(ctx context.Context) (*volume.Findings, error)
 	Do(ctx context.Context, verb Verb, v *volume.Volume) error
+	// Task begins a backup, a restore or other work on data, or says how far that has come.
 	Task(ctx context.Context, t *task.Task) (task.Outcome, error)
 	// Health returns what "urbdadm health" says of a volume.
 	Health(ctx context.Context, id string) string
-	// Plan joins a stream to "urbdadm init-node", until either of them ends.
+	// Plan runs "urbdadm init-node" on the stream, until either of them ends. That command is the node's end of an
+	// "urbdadm init" or "apply" in the controller's pod.
 	Plan(ctx context.Context, id string, stream io.ReadWriter)
 }
 
@@ -60,7 +67,7 @@ func Serve(ctx context.Context, address, tlsDir, node string, a Agent) error {
 	}
 	server := &http.Server{Handler: handler(node, a), ReadHeaderTimeout: deadPeerLimit, IdleTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx }}
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })() // The process ends.
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })() // No request is waited for, because the process is ending.
 	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return loadTLS(tlsDir, ControllerName) }
 	if err := server.Serve(tls.NewListener(listener, &tls.Config{GetConfigForClient: current})); !errors.Is(err, http.ErrServerClosed) {
 		return err
@@ -110,7 +117,8 @@ func handler(node string, a Agent) http.Handler {
 		return a.Task(r.Context(), t)
 	})
 	route("POST /v1/plan/{id}", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		conn, _, err := http.NewResponseController(w).Hijack() // The relay sends nothing before the next line.
+		// Nothing is buffered yet, because the client (Routes.Relay) waits for the status 101.
+		conn, _, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			return nil, err
 		}

@@ -47,6 +47,7 @@ func loadTLS(dir, peer string) (*tls.Config, error) {
 // deadPeerLimit ends a connection whose other end has vanished, and with it the locks of its run.
 const deadPeerLimit = 20 * time.Second
 
+// noticeDeadPeers sets TCP_USER_TIMEOUT on a socket, to deadPeerLimit.
 func noticeDeadPeers(_, _ string, socket syscall.RawConn) error {
 	var failure error
 	err := socket.Control(func(fd uintptr) {

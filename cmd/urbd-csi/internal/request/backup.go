@@ -78,8 +78,8 @@ func ContentSource(v *volume.Volume) *csi.VolumeContentSource {
 	return &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Snapshot{Snapshot: &csi.VolumeContentSource_SnapshotSource{SnapshotId: v.Source}}}
 }
 
-// FitSource gives a new volume the room and the sectors that its source needs. The source has a file system or "", a size
-// that the request has to reach, and perhaps more bytes, as a logical volume does.
+// FitSource gives a new volume the size and the sector size that its source needs. fs is the source's file system, or
+// "". size is the least that the request must ask for, and bytes is the source's real size, which may be larger.
 func FitSource(v *volume.Volume, asked *csi.CapacityRange, fs string, size, bytes int64, sector int) (err error) {
 	switch {
 	case v.FS != "" && fs == "":

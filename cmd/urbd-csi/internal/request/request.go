@@ -30,7 +30,8 @@ func invalid(format string, args ...any) error {
 	return status.Errorf(codes.InvalidArgument, format, args...)
 }
 
-// Later gives an error without a code the one that has Kubernetes ask again, and assume that a part may have been done.
+// Later gives an error that has no gRPC code the code Unavailable. Kubernetes then repeats the call, and assumes that a
+// part of it may have been done.
 func Later(err error) error {
 	if _, hasCode := status.FromError(err); hasCode {
 		return err

@@ -18,8 +18,9 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
-// This file has the tasks on the backup location. The location has a repository for each volume, which is named by the
-// volume's id, and the register, a repository that lists the volumes.
+// This file has the tasks on the backup location, the object store that the chart names. The location has a restic
+// repository for each volume, which is named by the volume's id, and the register, a repository that lists the volumes.
+// The methods of run implement the kinds of Task.
 
 // These names are part of every location.
 const (
@@ -39,6 +40,8 @@ func (r *run) destination(id string) backup.Destination {
 	return backup.Destination{Restic: repository.Location, Keys: &farcopy.Keys{Password: repository.Password, Env: repository.Env}}
 }
 
+// store backs a volume up from a frozen view, which is a temporary snapshot. For a named snapshot it reports the cut,
+// the instant of that view, as soon as it is fixed, and never opens a second view after that.
 func (r *run) store(ctx context.Context) error {
 	description, err := descriptions.Encode(r.Description)
 	if err != nil {
@@ -61,8 +64,9 @@ func (r *run) store(ctx context.Context) error {
 	}
 	result, err := backup.Run(ctx, o)
 	if !isCut && (errors.Is(err, backup.ErrForeign) || errors.Is(err, model.ErrOlder)) {
-		// The repository has the volume's id, and the view has quorum. So the volume has been rescued, or has had more
-		// generations than a disk remembers. A backup with writes that the volume has lost is pinned.
+		// The backup was refused because it does not continue the stored ones. But the repository has this volume's id,
+		// and the view has quorum. So the volume has been rescued, or has had more generations than a disk remembers,
+		// and the backup is forced. A stored backup with writes that the volume has lost is then pinned.
 		o.Force = true
 		result, err = backup.Run(ctx, o)
 	}
@@ -81,7 +85,8 @@ func backupOf(s model.Backup) Backup {
 	return Backup{Name: s.Name(), Snapshots: s.Snapshots(), Time: s.Time, Bytes: s.Volumes[0].Size, IsDamaged: s.Damage != ""}
 }
 
-// find returns nil if the backup location answers, and has no such backup.
+// find opens a backup, and returns it with its description. It returns nil and no error if the backup location answers,
+// and has no such backup.
 func (r *run) find(ctx context.Context, id, name string) (*Backup, error) {
 	destination := r.destination(id)
 	from, failure := destination.Open(ctx, name, io.Discard)
@@ -138,10 +143,12 @@ func (r *run) pin(ctx context.Context) error {
 	return err
 }
 
+// prune unpins the snapshots in Release, and frees the space of all that the retention policy does not keep.
 func (r *run) prune(ctx context.Context) error {
 	destination := r.destination(r.Volume)
 	l, err := destination.List(ctx, io.Discard)
-	if errors.Is(err, model.ErrNoCatalog) { // That ends the deletion only if the rest of the location is there.
+	if errors.Is(err, model.ErrNoCatalog) {
+		// A missing repository counts as pruned only if the register shows that the location is intact.
 		if _, err = r.repository(registerName).Entries(ctx); errors.Is(err, model.ErrNoCatalog) {
 			return fmt.Errorf("%s has no backups at all. Check the store, and the chart's csi.backup.location", r.Location.Address)
 		}

@@ -16,6 +16,9 @@ import (
 	"github.com/urbd/urbd/internal/view"
 )
 
+// This file has the task Fill, which gives a new volume its first data, from a backup or from the volume that it is a
+// clone of.
+
 // fill writes a backup, or a frozen view of another volume, to a new volume of which this node is Primary. The daemons
 // need not remember an unfinished restore, because no pod gets a volume that is being created.
 func (r *run) fill(ctx context.Context) error {
@@ -31,8 +34,8 @@ func (r *run) fill(ctx context.Context) error {
 	return r.write(ctx, viewSource{from}, from.Size())
 }
 
-// restore marks the repository as suspect if the backup is damaged, because each further snapshot would share the
-// damaged data.
+// restore writes a backup to the new volume. If the backup is damaged, it marks the repository as suspect, because each
+// further snapshot would share the damaged data.
 func (r *run) restore(ctx context.Context, h volume.Handle) error {
 	destination := r.destination(h.Volume)
 	from, err := destination.Open(ctx, h.Name, io.Discard)
@@ -72,7 +75,7 @@ func (r *run) write(ctx context.Context, from restore.Source, size int64) error 
 	return errors.Join(restore.Volume(ctx, from, whole, to, r.progress), to.Close())
 }
 
-// A blankTarget has zeroes already.
+// A blankTarget is a volume that reads as zeroes already, so zeroing is skipped.
 type blankTarget struct{ restore.VolumeTarget }
 
 func (blankTarget) Zero(_, _ int64) error { return nil }

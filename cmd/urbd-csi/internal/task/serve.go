@@ -20,6 +20,9 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
+// This file is the main loop of a task's process. The agent writes one Task to its standard input, and reads Outcomes
+// from its standard output.
+
 // A run is a task that this process carries out.
 type run struct {
 	Task
@@ -39,7 +42,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
-		_, _ = io.Copy(io.Discard, in) // Whatever it says, the agent has let go.
+		_, _ = io.Copy(io.Discard, in) // The input ends when the agent cancels the task, or dies.
 		cancel(errors.New("the agent has ended the task"))
 	}()
 	err := r.do(ctx)
@@ -73,7 +76,7 @@ func (r *run) do(ctx context.Context) error {
 	return do(ctx)
 }
 
-// tell changes the outcome, and gives it to the agent.
+// tell applies change to the outcome, and sends the outcome to the agent.
 func (r *run) tell(change func(*Outcome)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -58,10 +58,10 @@ type Task struct {
 	Volume      string           `json:"volume,omitempty"`
 	Name        string           `json:"name,omitempty"`
 	Description *Description     `json:"description,omitempty"`
-	Retention   *model.Retention `json:"keep,omitempty"` // If it is not nil, it is the repository's retention policy from now on.
-	Release     []string         `json:"release,omitempty"`
-	Target      *volume.Volume   `json:"target,omitempty"`
-	IsBlank     bool             `json:"blank,omitempty"` // Nothing has been written to Target yet, so it has zeroes.
+	Retention   *model.Retention `json:"keep,omitempty"`    // If it is not nil, it is the repository's retention policy from now on.
+	Release     []string         `json:"release,omitempty"` // The snapshots to delete.
+	Target      *volume.Volume   `json:"target,omitempty"`  // The record of the volume to fill.
+	IsBlank     bool             `json:"blank,omitempty"`   // Nothing has been written to Target yet, so it has zeroes.
 
 	Node string `json:"node,omitempty"` // The agent sets it.
 }
@@ -84,11 +84,11 @@ type Outcome struct {
 
 	IsDamaged bool `json:"damaged,omitempty"` // The repository is the cause, so a further try fails too.
 
-	Done  int64     `json:"done,omitempty"` // Both are in bytes.
+	Done  int64     `json:"done,omitempty"` // Done and Total are the progress, in bytes.
 	Total int64     `json:"total,omitempty"`
 	Cut   time.Time `json:"cut,omitzero"` // The instant of the backup that Store adds.
 
-	Repository string `json:"repository,omitempty"` // The ID of the one that Store has added to.
+	Repository string `json:"repository,omitempty"` // The ID of the repository that Store has added to.
 
 	Backups []Backup `json:"states,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`

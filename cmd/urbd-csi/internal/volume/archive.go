@@ -13,6 +13,10 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 )
 
+// This file has the types for a volume's snapshots and backups. Each volume has its own restic repository, and an
+// Archive in which the controller tracks that repository. Snapshots and scheduled backups are stored alike, but a
+// snapshot has a name and is exempt from the retention policy.
+
 // A Handle names a backup or a snapshot in the repository of a volume. Its text is CSI's id of a snapshot. It needs
 // nothing of the cluster that has made it, so it also opens in another one.
 type Handle struct {
@@ -81,18 +85,18 @@ type Archive struct {
 
 	Newest  time.Time `json:"newest,omitzero"`   // The instant of the last scheduled backup. A snapshot applies no retention policy, and verifies nothing.
 	Sender  string    `json:"sender,omitempty"`  // The node that was last asked for a backup. Its daemon tracks the changed blocks.
-	Unfit   string    `json:"unfit,omitempty"`   // The node that was last found unfit for that.
+	Unfit   string    `json:"unfit,omitempty"`   // The node that has last failed as the sender for a reason of its own.
 	Trouble string    `json:"trouble,omitempty"` // Why the last work on the repository has failed.
 
 	Repository string `json:"repository,omitempty"` // The ID of the repository that has got the last backup.
 
-	Version string `json:"-"` // That of the Secret. It is empty if there is none.
+	Version string `json:"-"` // The resource version of the Secret, or "" if there is none.
 }
 
 // A Snapshot is asked for, then cut (its instant is fixed), and then ready or failed.
 type Snapshot struct {
 	Name string `json:"name"`
-	Size int64  `json:"size,omitempty"` // That of the volume.
+	Size int64  `json:"size,omitempty"` // The size of the volume.
 	// Node is asked to store the snapshot, in the task with the key Task. Both are set before that.
 	Node string `json:"node,omitempty"`
 	Task string `json:"task,omitempty"`
@@ -100,9 +104,9 @@ type Snapshot struct {
 	Cut       time.Time `json:"cut,omitzero"`
 	IsReady   bool      `json:"ready,omitempty"`
 	Failure   string    `json:"failure,omitempty"`
-	IsDeleted bool      `json:"deleted,omitempty"` // The repository may still have it.
+	IsDeleted bool      `json:"deleted,omitempty"` // Kubernetes has deleted it, but the repository may still have it.
 
-	Repository string `json:"repository,omitempty"` // The ID of the one that has got it, if that is known.
+	Repository string `json:"repository,omitempty"` // The ID of the repository that has it, if that is known.
 }
 
 // IsPending reports whether the snapshot is neither ready nor failed.
@@ -116,7 +120,7 @@ func (a *Archive) Snapshot(name string) *Snapshot {
 	return nil
 }
 
-// Names returns those of the snapshots that fit.
+// Names returns the names of the snapshots for which fits is true.
 func (a *Archive) Names(fits func(Snapshot) bool) (names []string) {
 	for _, s := range a.Snapshots {
 		if fits(s) {

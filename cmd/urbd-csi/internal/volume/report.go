@@ -9,7 +9,7 @@ import (
 
 // A Report is what an agent says of its node.
 type Report struct {
-	Level     release.Level `json:"-"` // It is that of the agent. The link has carried it.
+	Level     release.Level `json:"-"` // The protocol level of the agent's release, from the HTTP header.
 	Host      string        `json:"host"`
 	Addresses []netip.Addr  `json:"addresses,omitempty"` // Those that float between nodes come last.
 	Daemon    Daemon        `json:"daemon"`
@@ -18,7 +18,7 @@ type Report struct {
 	// Free is how many bytes further disks may take.
 	Free   int64            `json:"free"`
 	Groups map[string]int64 `json:"groups,omitempty"` // The same for each volume group that the node has and may use.
-	Sector int              `json:"sector,omitempty"` // That of a file in the pool, in bytes. It is 0 if it is not known.
+	Sector int              `json:"sector,omitempty"` // The sector size of a file in the pool, or 0 if it is not known.
 	Copies map[string]*Copy `json:"copies"`           // By the volumes' ids.
 
 	GroupSectors map[string]int `json:"groupSectors,omitempty"` // The largest sectors among the disks of each volume group.
@@ -38,13 +38,13 @@ type Daemon string
 // The states.
 const (
 	Running Daemon = "running"
-	Absent  Daemon = "absent" // That is so while its pod is replaced.
-	Stuck   Daemon = "stuck"
+	Absent  Daemon = "absent" // No daemon runs, as while its pod is replaced.
+	Stuck   Daemon = "stuck"  // The daemon runs, and does not answer.
 )
 
 // A Copy is all that a node has of a volume, also without a disk.
 type Copy struct {
-	Record       *Volume `json:"record,omitempty"` // It is nil if it is lost or damaged.
+	Record       *Volume `json:"record,omitempty"` // The volume's definition as this node has stored it, or nil if that is lost.
 	DiskSize     int64   `json:"diskSize"`         // It is 0 without a file.
 	IsConfigured bool    `json:"configured"`
 	IsZeroing    bool    `json:"zeroing,omitempty"` // A logical volume is being filled with zeroes.
@@ -75,7 +75,7 @@ type Peer struct {
 // IsReady reports whether the node has recorded that the volume is formatted. c may be nil.
 func (c *Copy) IsReady() bool { return c != nil && c.Record != nil && c.Record.Phase != Creating }
 
-// IsQuorate reports whether the node is among most of the members. c may be nil.
+// IsQuorate reports whether the volume is up on the node, and has quorum there. c may be nil.
 func (c *Copy) IsQuorate() bool { return c != nil && c.IsUp && c.HasQuorum }
 
 // Findings are what "urbdadm health" finds on a node, and what the agent adds about the file systems.

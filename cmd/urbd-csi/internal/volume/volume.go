@@ -39,19 +39,20 @@ const (
 
 func (p Phase) rank() int { return slices.Index([]Phase{Creating, Ready, Deleting}, p) }
 
-// A Volume is what the controller wants. Its Secret has it, and so has each member, as its record.
+// A Volume is the definition of a volume, as the controller wants it to be. It is called the volume's record, and is
+// stored in a Secret and on each member. It is unrelated to the record by which urbd's nodes elect a Primary.
 type Volume struct {
-	ID     string `json:"id"` // It is also the name of the resource.
-	Number int    `json:"number"`
+	ID     string `json:"id"`     // It is also the name of the resource.
+	Number int    `json:"number"` // The minor and the port follow from it.
 	// Generation grows with each change. The highest one counts, if the controller has made it.
 	Generation uint64 `json:"generation"`
 	Phase      Phase  `json:"phase"`
 	Claim      string `json:"claim,omitempty"` // NAMESPACE/NAME of the claim for which it was made.
 
 	Size      int64  `json:"size"`
-	FirstSize int64  `json:"firstSize"`
-	FS        string `json:"fs,omitempty"` // It is empty for a raw block device.
-	Copies    int    `json:"copies"`
+	FirstSize int64  `json:"firstSize"`       // The size with which the volume was created.
+	FS        string `json:"fs,omitempty"`    // It is empty for a raw block device.
+	Copies    int    `json:"copies"`          // How many members should have a disk.
 	Group     string `json:"group,omitempty"` // The volume group of LVM that has the disks. It is empty for files.
 
 	// Source is the handle of the backup, or the id of the volume, whose data take the place of mkfs. Sector is the
@@ -63,9 +64,9 @@ type Volume struct {
 	Members  []Member `json:"members"`
 	Former   []Member `json:"former,omitempty"`   // These nodes may still have something of the volume.
 	Witness  *Witness `json:"witness,omitempty"`  // It is nil if the volume has never had one.
-	Changing bool     `json:"changing,omitempty"` // No run of apply has ended well since Members or Witness has changed.
+	Changing bool     `json:"changing,omitempty"` // Members or Witness has changed, and "urbdadm apply" has not succeeded since.
 
-	Version string `json:"-"` // That of the Secret. It is empty if there is none.
+	Version string `json:"-"` // The resource version of the Secret, or "" if there is none.
 }
 
 // A Member is a node of a volume's resource.
