@@ -11,7 +11,11 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// running is the configuration that the daemon has for a resource: the output of show, parsed.
+// This file computes what "adjust" has to do. It reads the running configuration from "urbdsetup show", compares it
+// with the configuration file, and queues a call of urbdsetup for each difference. This file handles the resource and
+// its volumes, and adjustnet.go the connections. plan.go checks the result before any call runs.
+
+// running is the configuration that the daemon has for a resource: the output of "urbdsetup show", parsed.
 type running struct {
 	*config.ResourceSection
 	host *config.HostSection
@@ -50,7 +54,7 @@ func asRunning(r *config.ResourceSection) *running {
 	return run
 }
 
-// showOutput runs "show", also in a dry run. Without a daemon the text is empty, and answered is false.
+// showOutput runs "urbdsetup show", also in a dry run. Without a daemon the text is empty, and answered is false.
 func (a *app) showOutput(name string) (text []byte, answered bool, err error) {
 	if file := os.Getenv("FAKE_DRBDSETUP_SHOW"); file != "" {
 		text, err = os.ReadFile(file)
@@ -58,7 +62,7 @@ func (a *app) showOutput(name string) (text []byte, answered bool, err error) {
 	}
 	var out bytes.Buffer
 	c := setup(name, "show", name)
-	c.orElse = []*call{{}} // A failure prints no message.
+	c.orElse = []*call{{}} // An empty fallback keeps the errors from being printed.
 	code := a.child(c, &out)
 	if c.hasTimedOut { // A slow daemon may well have the resource.
 		return nil, false, refusal.Because("the daemon has not said what it runs for %s", name).Then("See what it waits for with 'urbdadm health', and repeat the command.")
@@ -111,7 +115,7 @@ func listOf(s *config.Settings) config.List {
 	return s.List
 }
 
-// differ compares the configuration of one resource with what the daemon runs.
+// A differ compares the configuration of the target t with what the daemon runs, and queues the changes in s.
 type differ struct {
 	a   *app
 	t   target
@@ -164,8 +168,8 @@ func known(list config.List, have *config.Settings) config.List {
 	return without(list, have.Unknown...)
 }
 
-// gone lists the running volumes that have to go, or to come back under another minor. An adjust of a single volume
-// leaves the others alone, and --skip-disk leaves all of them alone.
+// gone lists the running volumes that have to be removed, or recreated under another minor. An adjust of a single
+// volume leaves the others alone, and --skip-disk leaves all of them alone.
 func (d *differ) gone() (all []*config.VolumeSection) {
 	if d.a.has("skip-disk") {
 		return nil
@@ -181,7 +185,7 @@ func (d *differ) gone() (all []*config.VolumeSection) {
 	return all
 }
 
-// warnOfFixedOptions says so if the configuration changes options that a volume gets when it is made.
+// warnOfFixedOptions prints a warning if the configuration changes options that are fixed when a volume is created.
 func (d *differ) warnOfFixedOptions() {
 	for _, is := range d.run.host.Volumes {
 		if v := d.t.host.Volume(is.VNR); v != nil && v.Minor == is.Minor && !same(v.DeviceOptions, is.Options, config.GroupDevice) {
@@ -221,12 +225,13 @@ func (d *differ) remove(v *config.VolumeSection) {
 	d.s.add(stageDiskPrepDown, setup(res, "detach", "--diskless", itoa(v.Minor)), setup(res, "del-minor", itoa(v.Minor)))
 }
 
-// disk queues what makes the lower disk of a volume the configured one.
+// disk queues the calls that give a volume its configured lower disk. is is the running volume, and fresh says that
+// this plan creates it.
 func (d *differ) disk(v *config.Volume, is *config.VolumeSection, fresh bool) {
 	attached := is.Disk != "" && is.Disk != "none"
 	switch {
 	case v.Diskless():
-		if attached || is.Disk == "" && !fresh { // A volume that has lost its disk becomes a client too.
+		if attached || is.Disk == "" && !fresh { // A volume that has lost its disk is also marked as diskless on purpose.
 			d.s.add(stageDiskPrepDown, setup(d.t.res.Name, "detach", "--diskless", itoa(v.Minor)))
 		}
 	case !attached:
@@ -239,6 +244,7 @@ func (d *differ) disk(v *config.Volume, is *config.VolumeSection, fresh bool) {
 	}
 }
 
+// diskOptions queues the changes of the size and the options of a disk that stays attached.
 func (d *differ) diskOptions(v *config.Volume, is *config.VolumeSection) {
 	size := config.Find(config.SectionDisk, "size")
 	want, _ := v.DiskOptions.Get(size)
@@ -265,7 +271,7 @@ func (d *differ) diskOptions(v *config.Volume, is *config.VolumeSection) {
 	d.s.add(at, setup(d.t.res.Name, "disk-options", args...))
 }
 
-// bitmapOf says whether a disk with these options keeps a bitmap.
+// bitmapOf returns the value of the option bitmap, which is "no" if no bitmap is kept.
 func bitmapOf(list config.List) string {
 	value, _ := list.Get(config.Find(config.SectionDisk, "bitmap"))
 	return value

@@ -9,6 +9,10 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
+// This file has the part of "adjust" that changes connections, their paths and their options; adjust.go calls it. Some
+// changes interrupt a connection. In a cluster those are made for one peer after the other, each in its own "turn", so
+// that the node keeps quorum. In the code, k is a configured connection (config.Link), and c is the running one.
+
 // turn has the calls that adjust one connection.
 type turn struct {
 	stages
@@ -26,7 +30,7 @@ func (d *differ) connections(fresh map[int]bool) {
 		connected = connected || c.State == "Connected"
 	}
 	links, surplus := slices.Clone(d.t.links()), d.surplus()
-	ousted := map[int][]*config.ConnectionSection{} // by the node id of the peer that takes their place
+	ousted := map[int][]*config.ConnectionSection{} // Surplus connections that block a new one, by the new peer's node id.
 	for _, k := range links {
 		surplus = slices.DeleteFunc(surplus, func(c *config.ConnectionSection) bool {
 			if inTheWay(c, k) {
@@ -60,8 +64,8 @@ func (d *differ) delPeer(c *config.ConnectionSection) *call {
 	return setup(d.t.res.Name, "del-peer", d.t.res.Name, itoa(c.PeerNodeID))
 }
 
-// inTheWay reports whether a surplus connection has the name or a path that k needs, as it has when a
-// peer gets another node id. The daemon refuses k until that connection is gone.
+// inTheWay reports whether the surplus connection c has the name or a path that k needs, as when a peer gets another
+// node id. The daemon refuses k until c is gone.
 func inTheWay(c *config.ConnectionSection, k config.Link) bool {
 	if name, _ := listOf(c.Net).Get(config.Find(config.SectionNet, "_name")); name != "" && name == k.Peer.Name {
 		return true
@@ -73,7 +77,7 @@ func inTheWay(c *config.ConnectionSection, k config.Link) bool {
 	})
 }
 
-// rank is 1 if one of some connections is up. Each may be nil.
+// rank returns 1 if any of the connections is Connected, and else 0. Each may be nil.
 func rank(some ...*config.ConnectionSection) int {
 	if slices.ContainsFunc(some, func(c *config.ConnectionSection) bool { return c != nil && c.State == "Connected" }) {
 		return 1
@@ -81,8 +85,8 @@ func rank(some ...*config.ConnectionSection) int {
 	return 0
 }
 
-// queueTurns queues all turns in their stages, or, in order, only those up to the first
-// that connects, and the others behind it.
+// queueTurns queues the calls of all turns. Without inOrder, each call goes into its usual stage. With inOrder, the
+// turns after the first one that connects go into stageTurns, and each first waits for the peer of the turn before it.
 func (d *differ) queueTurns(turns []*turn, inOrder bool) {
 	var wait *call
 	later := false
@@ -115,8 +119,8 @@ func (d *differ) surplus() []*config.ConnectionSection {
 	})
 }
 
-// connection returns what makes c the connection k, and whether that interrupts it. c is
-// nil if there is none. One whose transport differs has to be made anew.
+// connection returns the calls that change the running connection c into k, and whether they interrupt it. c is nil if
+// there is none. A connection whose transport changes is deleted and created again.
 func (d *differ) connection(k config.Link, c *config.ConnectionSection, fresh map[int]bool) (t *turn, interrupts bool) {
 	t = &turn{}
 	if c != nil && !sameIn(k.Net, c.Net, "transport", "load-balance-paths") {
@@ -131,7 +135,7 @@ func (d *differ) connection(k config.Link, c *config.ConnectionSection, fresh ma
 	res := d.t.res.Name
 	at, switchesTLS := stageNet, !sameTLS(k.Net, c.Net)
 	if switchesTLS {
-		at = stageNetPrepUp // where a failure is fatal: the connect behind it would be in clear
+		at = stageNetPrepUp // A failure in this stage is fatal, so no connect in clear text follows.
 	}
 	name := config.Setting{Option: config.Find(config.SectionNet, "_name"), Value: k.Peer.Name}
 	if wanted := append(config.List{name}, k.Net...); !same(wanted, c.Net, config.GroupNet) {
@@ -148,8 +152,8 @@ func (d *differ) connection(k config.Link, c *config.ConnectionSection, fresh ma
 	return t, interrupts
 }
 
-// sameTLS reports whether a connection runs with the option tls that is wanted: yes, no, or none. A daemon that does
-// not know require-encryption takes none for no.
+// sameTLS reports whether a connection runs with the wanted value of the option tls: yes, no, or unset. A daemon that
+// is too old to know require-encryption does not tell unset from no.
 func sameTLS(wanted config.List, have *config.Settings) bool {
 	tls := config.Find(config.SectionNet, "tls")
 	_, isWanted := wanted.Get(tls)
@@ -158,7 +162,7 @@ func sameTLS(wanted config.List, have *config.Settings) bool {
 	return sameIn(wanted, have, "tls") && (isWanted == isSet || !tellsUnset)
 }
 
-// standAlone also holds for a connection that is not there, or whose state nobody has said.
+// standAlone reports whether a connection is StandAlone, is missing, or has no known state.
 func standAlone(c *config.ConnectionSection) bool {
 	return c == nil || c.State == "" || c.State == "StandAlone"
 }
@@ -193,6 +197,7 @@ func sameIn(wanted config.List, have *config.Settings, names ...string) bool {
 	return true
 }
 
+// peerDevices queues the changes of the resync options that each volume has toward the peer of k.
 func (d *differ) peerDevices(k config.Link, c *config.ConnectionSection, fresh map[int]bool, t *turn) {
 	have := map[int]*config.Settings{}
 	for _, v := range c.Volumes {
@@ -234,7 +239,7 @@ func (d *differ) paths(k config.Link, c *config.ConnectionSection, t *turn, anyw
 	}
 	for _, at := range surplus {
 		del := pathCall("del-path", d.t, peerID(k), at.here, at.there)
-		if !interrupted && !standAlone(c) { // it may be the one in use, which show does not tell
+		if !interrupted && !standAlone(c) { // The path may be the one in use, which show does not tell. Then a disconnect is needed.
 			again := *del
 			del.or(setup(d.t.res.Name, "disconnect", d.t.res.Name, peerID(k)), &again, d.a.connect(d.t, k)).hideElse = true
 		}

@@ -21,19 +21,24 @@ import (
 	"github.com/urbd/urbd/transport/ktls"
 )
 
+// This file has the course of one run of urbdadm. main parses the command line, dispatch finds the command and loads
+// the configuration, and runCommand turns the arguments into targets, checks them, and runs the command. A target is a
+// resource, or a volume or a connection of one. The work itself is done by the "lower tools", urbdsetup and urbdmeta,
+// which run as child processes.
+
 // app is one run of urbdadm.
 type app struct {
-	name           string // of the program, as messages call it
+	name           string // The name by which the program was called: urbdadm or drbdadm.
 	opts           *options
 	conf           *config.Resources
-	lacksConfig    bool   // The configuration cannot be read, and conf is empty.
-	node           string // own host name
-	isLocal        func(config.Address) bool
+	lacksConfig    bool                      // The configuration cannot be read, and conf is empty.
+	node           string                    // This machine's host name.
+	isLocal        func(config.Address) bool // It reports whether this machine has an address.
 	setup, meta    program
 	stdin          io.Reader
 	stdout, stderr io.Writer
-	many           bool // The command has many targets.
-	servers        servers
+	many           bool           // The command has so many targets that its calls share processes (series.go).
+	servers        servers        // Those shared processes.
 	sources        nohandler.Note // What the configuration was read from.
 }
 
@@ -75,7 +80,7 @@ func (a *app) usageError(err error, command string) int {
 // program is a lower tool: how it is printed and what is executed.
 type program struct{ shown, path string }
 
-// findTools decides which lower tools to run. Called drbdadm, we run DRBD's names.
+// findTools locates the lower tools. If the program was called as drbdadm, it prefers the names drbdsetup and drbdmeta.
 func (a *app) findTools(argv0 string) {
 	prefix := "urbd"
 	if strings.HasPrefix(a.name, "drbd") {
@@ -85,15 +90,15 @@ func (a *app) findTools(argv0 string) {
 	a.meta = findTool(argv0, prefix+"meta", "urbdmeta", a.opts.meta)
 }
 
-// findTool looks for a tool beside the path that we were called by, then beside
-// our own executable, where a missing DRBD name means urbd's, then in PATH. It is
-// printed with its directory only if we were called with ours.
+// findTool looks for the tool called name: beside the path by which we were called, then beside our executable, and
+// then in PATH. Beside our executable, urbd's own name for the tool is accepted too. A path that the user has given
+// overrides all that. The tool is printed with its directory only if we were called with ours.
 func findTool(argv0, name, own, given string) program {
 	if given != "" {
 		return program{given, given}
 	}
 	if slash := strings.LastIndexByte(argv0, '/'); slash >= 0 {
-		if beside := argv0[:slash+1] + name; executable(beside) { // not Join: "./" has to stay
+		if beside := argv0[:slash+1] + name; executable(beside) { // filepath.Join would drop a leading "./".
 			return program{beside, beside}
 		}
 	}
@@ -200,7 +205,7 @@ func (a *app) refuseConfig(err error) int {
 	if _, wrong := errors.AsType[*config.Error](err); wrong {
 		return a.refuse(exitConfig, err, "")
 	}
-	return a.refuse(exitExecute, err, checkFile) // it could not be read at all
+	return a.refuse(exitExecute, err, checkFile) // The file could not be read at all.
 }
 
 // unusedSecrets warns of connections that have a secret and cannot ask every peer for it.
@@ -228,7 +233,7 @@ func (a *app) warn(cmd *command) {
 	switch cmd.name {
 	case "up", "adjust", "adjust-with-progress", "dump", "dump-xml", "sh-nop":
 		if cmd.name == "dump" && !terminal.Is(a.stderr) {
-			break // a script, which may read both streams as one
+			break // The caller is a script, which may read both streams as one.
 		}
 		for _, w := range a.conf.Warnings {
 			fmt.Fprintln(a.stderr, w)
@@ -240,7 +245,7 @@ func (a *app) warn(cmd *command) {
 			a.advise(problem)
 		}
 	}
-	switch cmd.name { // where it is put into effect it is refused, in the same words
+	switch cmd.name { // Commands that apply the configuration refuse it instead, in verifyFor.
 	case "dump", "dump-xml", "sh-nop":
 		if complaint := a.checkTLS(a.all()); complaint != "" {
 			fmt.Fprintln(a.stderr, complaint)
@@ -403,7 +408,7 @@ func (a *app) verifyFor(cmd *command, targets []target) (complaint string) {
 	return ""
 }
 
-// kernelTLS says why the kernel can't encrypt. Tests have their own.
+// kernelTLS returns an error if the kernel cannot encrypt. Tests replace it.
 var kernelTLS = ktls.Available
 
 // checkTLS refuses connections that are to be encrypted, where the kernel can't.
@@ -444,7 +449,7 @@ func (a *app) targets(cmd *command) (out []target, code int) {
 		if !a.goesOnAfterMistake(cmd) && !a.areConfigured(cmd, args[1:]) {
 			code = exitUsage
 		}
-		args = args[:1] // what else is named is among them
+		args = args[:1] // "all" includes whatever else is named.
 	}
 	seen := map[string]bool{}
 	for _, arg := range args {
@@ -468,6 +473,7 @@ func (a *app) targets(cmd *command) (out []target, code int) {
 	return out, code
 }
 
+// expand returns the targets that one argument names.
 func (a *app) expand(cmd *command, arg string) ([]target, error) {
 	if arg == "all" {
 		all := a.all()
@@ -477,7 +483,7 @@ func (a *app) expand(cmd *command, arg string) ([]target, error) {
 		switch {
 		case len(all) > 0:
 		case cmd.scope == scopeAny && !a.opts.stacked:
-			return nil, nil // the same as without a name
+			return nil, nil // The command then acts as it does without a name.
 		case a.opts.stacked:
 			return nil, failure("WARN: nothing stacked for this host (%s), nothing to do in stacked mode!", a.node)
 		default:
@@ -498,7 +504,7 @@ func (a *app) expand(cmd *command, arg string) ([]target, error) {
 	return []target{t}, cmd.accepts(arg, []target{t})
 }
 
-// serverKnows reports whether a resource is up that the configuration no longer has.
+// serverKnows reports whether the daemon has a resource of that name, which means that the resource is up.
 func (a *app) serverKnows(name string) bool {
 	run, err := a.runningResource(name)
 	return err == nil && run != nil

@@ -14,8 +14,8 @@ import (
 // A command checks all its arguments before its first step. This file has the exceptions that scripts for DRBD rely
 // on, and guesses what somebody meant by an argument that names no resource. words.go checks the options.
 
-// onlyAsk are the commands that change nothing, beside those for shell scripts. onlyAdd are those that give up neither
-// data nor service unless they get an option.
+// onlyAsk lists the commands that change nothing, except for those that begin with "sh-". onlyAdd lists the commands
+// that endanger neither data nor service, unless they get an option.
 var (
 	onlyAsk = []string{"cstate", "dstate", "dump", "dump-md", "dump-superblock", "dump-xml", "get-gi", "peer-role", "role", "show-gi",
 		"status", "wait-con-int", "wait-connect", "wait-sync"}

@@ -7,6 +7,10 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
+// This file has the type call, in which every command describes its work: one run of a lower tool (urbdsetup or
+// urbdmeta), or of a handler. A call may have fallbacks, as when urbdmeta reads a disk that the daemon does not have.
+// compose.go builds calls, and run.go runs them.
+
 // tool is one of the programs below urbdadm.
 type tool uint8
 
@@ -31,26 +35,26 @@ type call struct {
 	tool         tool
 	args         []string
 	volume       *config.Volume // The volume whose meta data the call is about. Their format, in args, is found when the call is run.
-	res          string         // resource it is about
-	name         string         // command it belongs to, in messages
+	res          string         // The resource that the call is about.
+	name         string         // The lower tool's command, such as "attach".
 	timeoutClass timeoutClass
-	env          []string          // in addition to our own
+	env          []string          // Variables that are added to our own environment.
 	path         [2]config.Address // The local and the remote end, in a call about a path.
 
-	said        *bytes.Buffer // What a call with orElse has printed as errors.
-	begun       bool          // runStages has come to it.
+	said        *bytes.Buffer // The error output of a call with orElse, which is held back.
+	begun       bool          // runStages has started the call.
 	hasTimedOut bool          // Its child was ended at the timeout.
 
-	ignore   bool    // go on whatever the exit code
-	orElse   []*call // run these if the call fails
-	final    []int   // exit codes that count without orElse
-	hideElse bool    // a dry run doesn't show orElse
+	ignore   bool    // A failure of the call counts as success.
+	orElse   []*call // The fallback: these calls are run if this one fails.
+	final    []int   // With these exit codes, orElse is not run.
+	hideElse bool    // The fallback is a retry. A dry run does not print it, and the first error is not shown.
 
 	// bothFailed chooses the exit code if orElse fails too. If it is nil, the second code counts.
 	bothFailed func(first, second int) int
 }
 
-// setup is a call of urbdsetup.
+// setup returns a call of urbdsetup's command name, about the resource res.
 func setup(res, name string, args ...string) *call {
 	return &call{tool: toolSetup, name: name, res: res, timeoutClass: timeoutClassOf(name), args: append([]string{name}, args...)}
 }
@@ -105,14 +109,14 @@ func (c *call) unless(codes ...int) *call {
 	return c
 }
 
-// tolerant makes c's failure of no consequence.
+// tolerant has a failure of c ignored.
 func (c *call) tolerant() *call {
 	c.ignore = true
 	return c
 }
 
-// line is how a call is printed: words separated by blanks, with a backslash
-// before every character that a shell might take for its own.
+// line joins words as a call is printed: with blanks between them, and a backslash before every character that is
+// special to a shell.
 func line(words []string) string {
 	var b strings.Builder
 	for i, w := range words {

@@ -10,6 +10,11 @@ import (
 	"github.com/urbd/urbd/internal/cli/manual"
 )
 
+// This file has the table of the commands that urbdadm shares with drbdadm. Each row says which targets a command
+// takes, which options it passes on to the lower tools (urbdsetup and urbdmeta), and which function implements it.
+// Parsing, help and the man page all come from this table. features.go and a few other files add urbd's own commands by
+// addCommand.
+
 // scope says which targets a command takes.
 type scope uint8
 
@@ -39,7 +44,7 @@ type cmdOption struct {
 	arg   getopt.Arg
 	help  string   // If it is empty, manual.FlagHelp has the sentence.
 	words []string // values to choose from, if there are few
-	task  string   // It is verb.Option.Task.
+	task  string   // The heading under which the help lists the option.
 }
 
 // command is one word after urbdadm.
@@ -47,8 +52,8 @@ type command struct {
 	name    string
 	class   class
 	scope   scope
-	part    bool           // a volume or connection may stand for its resource
-	groups  []config.Group // configuration options that may be overridden
+	part    bool           // A volume or a connection may be named, and stands for its resource.
+	groups  []config.Group // The options of the configuration that the command line may override.
 	extra   []cmdOption
 	example string
 	help    string
@@ -59,8 +64,8 @@ type command struct {
 	noConfig bool   // It runs without a configuration file: a.conf is nil, and a.opts.targets are its own words.
 	usage    string // Its arguments in help and manual, where they are no resources.
 
-	// One of these is set. calls runs target by target, queue by stage over all
-	// targets, and run does all by itself.
+	// A command sets calls, queue or run. calls returns the calls for one target, which direct.go runs at once. queue
+	// adds them to the stages of a plan, for up and adjust. run does all the work itself.
 	calls func(a *app, t target) []*call
 	queue func(a *app, t target, s *stages) error
 	run   func(a *app, targets []target) int
@@ -145,7 +150,7 @@ func init() { // An init function breaks the initialisation cycle from commands 
 	quiet := flags("force", "quiet")
 	adjusts := flags("skip-disk", "skip-net", "tentative", "discard-my-data")
 	startup := []config.Group{config.GroupStartup}
-	earlier := commands // from files whose init has run before this one
+	earlier := commands // These were added by files whose init has run before this one.
 	commands = []command{
 		{name: "adjust", scope: scopePeerDevice, queue: queueAdjust, help: "bring what runs in line with the configuration",
 			example: "adjust r0", extra: adjusts},
@@ -228,8 +233,8 @@ func init() { // An init function breaks the initialisation cycle from commands 
 		{name: "set-gi", class: classExpert, scope: scopeOneVolume, calls: (*app).setGI, extra: force, help: "write the data generations of a detached volume", example: "-- UUID:0:0:0 set-gi r0/0"},
 		{name: "suspend-io", class: classExpert, scope: scopeVolume, calls: perMinor("suspend-io"), extra: flags("bdev-freeze"), help: "hold all I/O", example: "suspend-io r0"},
 	}
-	for _, o := range config.Options(config.GroupHandler) { // the events that the server reports by running urbdadm
-		if o.Name != "outdate-peer" { // it is run as fence-peer
+	for _, o := range config.Options(config.GroupHandler) { // Each handler is a command, which the daemon runs at its event.
+		if o.Name != "outdate-peer" { // That is an old name of fence-peer.
 			commands = append(commands, command{name: o.Name, class: classHandler, scope: scopeResource,
 				calls: handlerCalls(o.Name), help: "run the handler " + o.Name + ". " + strings.TrimSuffix(o.About(), "."), example: o.Name + " r0"})
 		}

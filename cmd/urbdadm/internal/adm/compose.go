@@ -7,7 +7,9 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
-// The functions of this file turn a target into the calls of a direct command.
+// This file turns a target, which is a resource or a part of one, into calls of the lower tools urbdsetup and urbdmeta.
+// The rows of commands.go name these functions, and up and adjust use them too. The calls follow from the configuration
+// and the command line, and are only composed here; run.go runs them.
 
 // optionArgs prints options for a command line: --name=value.
 func optionArgs(list config.List) []string {
@@ -286,7 +288,7 @@ func (a *app) dstateCalls(t target) []*call {
 	return out
 }
 
-// createMD composes create-md with room for every other host that has a disk.
+// createMD composes create-md, by default with a bitmap slot for every other host that has a disk.
 func (a *app) createMD(t target) []*call {
 	var out []*call
 	for _, v := range t.disks() {
@@ -310,8 +312,8 @@ func (a *app) createMD(t target) []*call {
 	return out
 }
 
-// withDisk names the peers that have a disk for a volume. If the new meta data get a size, these peers know the volume
-// already.
+// withDisk returns the option --diskful-peers, with the peers that have a disk for a volume. It is for meta data that
+// are created with a size, which means that those peers have the volume already.
 func withDisk(t target, vnr int) []string {
 	var ids []string
 	for _, k := range t.local.links() {
@@ -359,7 +361,8 @@ func (a *app) forgetPeer(t target) []*call {
 		for _, v := range t.disks() {
 			offline = append(offline, meta(t.res.Name, v, []string{"--node-id=" + peerID(k)}, "forget-peer", a.passOn()...))
 		}
-		out = append(out, setup(t.res.Name, "forget-peer", t.res.Name, peerID(k)).or(offline...)) // it knows no --force
+		// urbdsetup's forget-peer takes no --force.
+		out = append(out, setup(t.res.Name, "forget-peer", t.res.Name, peerID(k)).or(offline...))
 	}
 	return out
 }
@@ -400,8 +403,8 @@ func (a *app) resize(t target) []*call {
 	return out
 }
 
-// resizeTo resizes v to the configured size, or all of the lower disk, and lets
-// the tools remember where its end was.
+// resizeTo composes the resize of v to the configured size, or to the whole lower disk. The check-resize after it
+// records the disk's size, by which the meta data are found after the next growth.
 func (a *app) resizeTo(t target, v *config.Volume) []*call {
 	var size config.List
 	for _, s := range v.DiskOptions {
@@ -411,7 +414,7 @@ func (a *app) resizeTo(t target, v *config.Volume) []*call {
 	}
 	resize := setup(t.res.Name, "resize", append([]string{itoa(v.Minor)}, a.override(size)...)...)
 	if !a.underDRBDName() {
-		resize.timeoutClass = forever // The zeroes may take hours.
+		resize.timeoutClass = forever // Zeroing the new space may take hours.
 	}
 	return []*call{resize, setup(t.res.Name, "check-resize", itoa(v.Minor)).tolerant()}
 }
@@ -450,7 +453,7 @@ func waitCalls(name string) func(*app, target) []*call {
 	}
 }
 
-// reversed returns the startup options that the wait commands take.
+// reversed returns the startup options that the wait commands take, which are all but stacked-timeouts.
 func reversed(list config.List) config.List {
 	return without(list, "stacked-timeouts")
 }

@@ -9,7 +9,10 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 )
 
-// This file runs a command whose calls follow from the configuration alone, such as disconnect.
+// This file runs the "direct" commands, such as disconnect, whose calls of the lower tools follow from the
+// configuration alone and need no plan. One such command may make several calls, one for each volume or peer. So that
+// it can be repeated and does not stop half done, calls that are done already are skipped, and a failure undoes the
+// earlier calls where that is possible.
 
 // runDirect runs the calls of a command target by target. The worst exit code
 // counts; one of 20 or more ends the command at once.
@@ -45,8 +48,8 @@ var needDisk = []string{"accept-disk", "apply-al", "attach", "create-md", "disk-
 var reversible = []string{"del-minor", "del-path", "del-peer", "detach", "disconnect", "disk-options", "net-options",
 	"new-minor", "new-path", "new-peer", "peer-device-options"}
 
-// runTarget runs the calls for one target. If there are several, those are left out that an earlier,
-// interrupted run has done, and a refusal takes back those before it.
+// runTarget runs the calls for one target. If there are several, it skips those that an interrupted run has done
+// already, and after a failure it undoes the earlier ones if cmd is reversible.
 func (a *app) runTarget(cmd *command, t target) (worst int) {
 	a.shellVariable(t)
 	if a.lacksDisk(cmd, t) {
@@ -59,7 +62,7 @@ func (a *app) runTarget(cmd *command, t target) (worst int) {
 	several := !a.opts.dryRun && len((&stages{calls: [numStages][]*call{calls}}).steps(cmd.name)) > 1
 	undoes := slices.Contains(reversible, cmd.name) && !a.has("force")
 	if several && (undoes || alreadyDone[cmd.name] != nil || objectIsMissing[cmd.name] != nil) {
-		before, _ = a.runningResource(t.res.Name) // Without it the calls speak for themselves.
+		before, _ = a.runningResource(t.res.Name) // If this fails, all calls run, and report their own errors.
 		if doomed := doomedCall(cmd, before, calls); doomed != nil {
 			calls = []*call{doomed} // The daemon says what is missing, and nothing else is done.
 		} else {
@@ -110,7 +113,7 @@ func (r *running) lacksPeerDevice(c *call) bool {
 	return r.lacksPeer(c) || !slices.ContainsFunc(r.host.Volumes, func(v *config.VolumeSection) bool { return itoa(v.VNR) == c.args[3] })
 }
 
-// doomedCall returns the first call that the daemon is going to refuse for want of its object, or nil.
+// doomedCall returns the first call that the daemon will refuse because it lacks the volume or the peer, or nil.
 func doomedCall(cmd *command, r *running, calls []*call) *call {
 	if missing := objectIsMissing[cmd.name]; r != nil && missing != nil {
 		if i := slices.IndexFunc(calls, func(c *call) bool { return missing(r, c) }); i >= 0 {
@@ -129,7 +132,7 @@ var alreadyDone = map[string]func(a *app, r *running, c *call) bool{
 	"new-path":  func(_ *app, r *running, c *call) bool { return r.hasPath(c) },
 	"del-path":  func(_ *app, r *running, c *call) bool { return !r.hasPath(c) },
 	"connect": func(a *app, r *running, c *call) bool {
-		return len(a.opts.passOn) == 0 && !standAlone(r.connection(c.peer())) // A flag would be lost.
+		return len(a.opts.passOn) == 0 && !standAlone(r.connection(c.peer())) // A call with a flag is never skipped.
 	},
 	"pause-sync":  func(a *app, _ *running, c *call) bool { return a.pausedByUser(c) },
 	"resume-sync": func(a *app, _ *running, c *call) bool { return !a.pausedByUser(c) },
@@ -141,12 +144,12 @@ var alreadyDone = map[string]func(a *app, r *running, c *call) bool{
 		return a.coversVolume(c.res, c.peer(), c.args[3], "StartingSyncS", "WFBitMapS", "SyncSource", "PausedSyncS")
 	},
 	"verify": func(a *app, _ *running, c *call) bool {
-		return len(a.passOn()) == 0 && a.peerVolume(c).Replication == "VerifyS" // A range would be lost.
+		return len(a.passOn()) == 0 && a.peerVolume(c).Replication == "VerifyS" // A call with a range is never skipped.
 	},
 }
 
-// stillToDo leaves out the calls that are done already. If all are, they stay, and the daemon says so
-// as DRBD does.
+// stillToDo leaves out the calls that are done already. If all are done, it returns all, so that the daemon refuses
+// them as DRBD does.
 func (a *app) stillToDo(cmd *command, r *running, calls []*call) []*call {
 	done := alreadyDone[cmd.name]
 	if r == nil || done == nil {
@@ -181,7 +184,7 @@ func (r *running) hasPath(c *call) bool {
 // pausedByUser reports whether pause-sync is in force for a call.
 func (a *app) pausedByUser(c *call) bool { return strings.Contains(a.peerVolume(c).Paused, "user") }
 
-// peerVolume returns the state of what a call is about: NAME RESOURCE ID VOLUME.
+// peerVolume returns the status of the peer device that a call of the form NAME RESOURCE ID VOLUME is about.
 func (a *app) peerVolume(c *call) peerVolumeSnapshot {
 	for _, k := range a.snapshotOf(c.res).Connections {
 		for _, v := range k.Volumes {

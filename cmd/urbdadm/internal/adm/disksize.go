@@ -17,10 +17,12 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file refuses a disk that is too small for a volume that is up, before anything is changed.
+// This file refuses a disk that is too small for a volume that is up, before anything is changed. It serves the plans
+// of up and adjust, and create-md. The room on a disk depends on the "shape" of its meta data (md.Shape), chiefly on
+// the number of bitmap slots.
 
-// checkDiskSizes refuses a plan that attaches such a disk. The daemon would refuse it too, but only after the plan
-// has detached the previous disk.
+// checkDiskSizes refuses a plan that attaches a disk which is too small. The daemon would refuse the disk too, but only
+// after the plan has detached the previous one.
 func (p *plan) checkDiskSizes() error {
 	if p.before == nil || p.a.opts.command == "adjust-with-progress" {
 		return nil
@@ -28,7 +30,7 @@ func (p *plan) checkDiskSizes() error {
 	for _, v := range p.attached() {
 		sb, err := readSuperblock(v, false)
 		if err != nil {
-			continue // The daemon has the last word.
+			continue // The daemon reports such a disk when it attaches it.
 		}
 		if why := whyTooSmall(p.t, v, sb.Shape(0, 0), uuid.Same(sb.CurrentUUID, uuid.JustCreated)); why != "" {
 			return p.refusalAs(itoa(v.Minor), genl.ErrDiskTooSmall, why, "%s", health.AdviseLargerDisk(p.t.res.Name))
@@ -54,8 +56,8 @@ func (a *app) newDisksFit(targets []target) bool {
 	return true
 }
 
-// newShape returns the shape of the meta data that create-md makes, without their place. If options change
-// the log or the bitmap, it returns the smallest meta data that there are, and the attach decides a close case.
+// newShape returns the shape of the meta data that create-md will make, without their placement. If options change the
+// activity log or the bitmap, it assumes the smallest possible meta data, and leaves a close case to the attach.
 func (a *app) newShape(t target) md.Shape {
 	slots, err := strconv.ParseUint(a.option("max-peers"), 10, 5)
 	if err != nil {

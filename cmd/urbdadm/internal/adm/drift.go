@@ -15,11 +15,11 @@ import (
 	"github.com/urbd/urbd/internal/proc/shell"
 )
 
-// This file tells "health" how a running resource differs from its configuration. It compares as adjust.go does, but
-// opens no disk, because a disk may hang. A detached disk and a StandAlone connection are states, which health checks
-// by itself.
+// This file tells "health" how a running resource differs from its configuration file; features.go passes it on as
+// Compare. It compares as adjust.go does, but opens no disk, because a disk may hang. It reports no detached disk and
+// no StandAlone connection, because health checks those by itself.
 
-// drift compares one resource.
+// A drift collects the differences between the configured resource t and the running one.
 type drift struct {
 	health.Comparison
 	t   target
@@ -217,8 +217,8 @@ func isOpenToAll(file string) bool {
 	return err == nil
 }
 
-// addresses looks for paths that stand by, and could not be used. If this process sees none of a connection's
-// addresses, it may be in another network namespace.
+// addresses notes the standby paths whose local address this machine lacks. It notes nothing if all addresses of a
+// connection are missing, because this process may then be in another network namespace.
 func (d *drift) addresses(isLocal func(config.Address) bool) {
 	for _, k := range d.t.links() {
 		var missing []string

@@ -18,7 +18,8 @@ import (
 	view "github.com/urbd/urbd/internal/view/verbs"
 )
 
-// This file enters the verbs that the features bring along, and is their verb.Tool.
+// This file adds the commands that other packages implement, such as init, backup and health. Each is a verb.Verb, and
+// reaches the configuration and urbdadm's messages through the interface verb.Tool, which featureTool implements.
 
 func init() {
 	for _, v := range slices.Concat(agentVerbs(), backup.All, checksums.All, healthverbs.All, notify.All, provision.All, scrub.All, service.All, view.All) {
@@ -72,7 +73,7 @@ func (a *app) loadIfConfigured() error {
 	return nil
 }
 
-// featureTool is verb.Tool.
+// featureTool implements verb.Tool.
 type featureTool struct {
 	a *app
 	v *verb.Verb

@@ -13,6 +13,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file reads a volume's superblock directly from its disk, to choose the format for urbdmeta and to check plans.
+
 // newFormat returns the version of the meta data that create-md makes, which is that of the DRBD module that urbd
 // claims to be.
 func newFormat() string {
@@ -59,8 +61,8 @@ func placementOf(v *config.Volume) md.Placement {
 	return md.FlexExternal
 }
 
-// readPastCache reads n bytes of a device, at the offset that where makes of its size. The daemon's writes
-// do not go through the page cache, so that may be out of date.
+// readPastCache reads n bytes of a device with direct I/O, because the daemon's writes bypass the page cache. flags are
+// added to the open, and where computes the offset from the device's size.
 func readPastCache(path string, flags int, where func(size uint64) (uint64, error), n int) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECT|flags, 0)
 	if errors.Is(err, unix.EINVAL) { // Some file systems have no direct I/O.

@@ -11,11 +11,13 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
-// This file ends up and adjust: it takes the vote away from nodes that have left the configuration. Such a
-// node would count as missing for ever, and a cluster of three could then not afford to lose another one.
+// This file has the last step of up and adjust: it runs forget-peer for nodes that have left the configuration. Such a
+// former peer would count as missing for quorum for ever, and a cluster of three could then not afford to lose another
+// node. A peer is forgotten only if the volume keeps its record, the nodes' agreement on Primary and generation on
+// which urbd's guarantees rest.
 
-// forgetUnasked returns the forget-peer that up and adjust run by themselves. Only one that an administrator has typed
-// may end a record.
+// forgetUnasked returns the call of forget-peer that up and adjust make by themselves. It has --keep-record, because
+// only a command that an administrator has typed may end a record.
 func forgetUnasked(res string, id int) *call {
 	return setup(res, "forget-peer", res, itoa(id), "--keep-record")
 }

@@ -11,7 +11,11 @@ import (
 	"github.com/urbd/urbd/internal/cli/spelling"
 )
 
-// failure is a message for the user that needs no further words.
+// This file parses urbdadm's command line as drbdadm does. Options may stand anywhere. The general ones are urbdadm's
+// own, and all others are passed on to the lower tools, urbdsetup and urbdmeta. Unknown words between "--" and the
+// command are passed on too, and words.go checks them.
+
+// failure returns an error whose text is the whole message for the user.
 func failure(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
 // generalOption is an option of urbdadm itself.
@@ -51,12 +55,12 @@ type options struct {
 
 	command string
 	targets []string
-	passOn  []passed // options of the lower tools, in order
+	passOn  []passed // The options for the lower tools, in the order in which they were given.
 }
 
 // passed is an option for a lower tool.
 type passed struct {
-	name  string // without dashes; "" for words that are passed on unseen
+	name  string // The name without dashes, or "" for a word that is no known option.
 	text  string // as it is passed on
 	value string
 	typed string // as the user wrote it
@@ -67,7 +71,8 @@ type passed struct {
 // up to "--" and accepts unambiguous beginnings of long ones.
 func parseArgs(args []string) (o *options, err error) {
 	o = &options{}
-	if len(args) > 1 && args[0] == "help" && strings.HasPrefix(args[1], "--") { // not for users
+	if len(args) > 1 && args[0] == "help" && strings.HasPrefix(args[1], "--") {
+		// This is the build's call for the man page or the completion.
 		o.command, o.targets = args[0], args[1:]
 		return o, nil
 	}
@@ -90,8 +95,8 @@ func parseArgs(args []string) (o *options, err error) {
 	return o, nil
 }
 
-// recognise finds the options of c among the words that stood behind "--": they
-// mean what they mean behind the command. Others are passed on unseen.
+// recognise gives their names to those words behind "--" that are options of c, so that they count like any other
+// option. It leaves the other words as they are.
 func (c *command) recognise(words []passed) (out []passed) {
 	known := c.options()
 	for i := 0; i < len(words); i++ {
@@ -168,7 +173,8 @@ func firstCommand(words []string) *command {
 	return nil
 }
 
-// laterCommands are those whose options must not get in the way of the abbreviations of other commands, such as --stat.
+// laterCommands are commands that drbdadm lacks. Their options cannot be abbreviated under other commands, so that an
+// abbreviation such as --stat stays unambiguous.
 var laterCommands = []string{"scrub", "backup", "restore", "view", "checksums", "snapshot", "rollback"}
 
 // optionsFor lists the options of urbdadm and of all its commands by name, as they count for cmd, which may be nil.

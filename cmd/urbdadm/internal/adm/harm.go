@@ -13,6 +13,10 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
+// This file warns before a command that would do harm, and asks for confirmation at an interactive shell. Package
+// health works out the harm from the daemon's present state, and promise.go has the cases that concern urbd's
+// guarantees.
+
 // harmfulCommands has the commands that may stop I/O, take away the only good copy, cause a split brain, or end the
 // guarantee that no acknowledged write is lost. Each function says what the command would cost for one target.
 var harmfulCommands = map[string]func(a *app, t target, r *control.Resource) []health.Harm{
@@ -58,7 +62,8 @@ func eachVolume(harms func(*app, *control.Resource, uint32) []health.Harm) func(
 	}
 }
 
-// sizeOption is --size in sectors. It is 0 if the option is missing, or wrong, which urbdsetup then says.
+// sizeOption returns --size in sectors. It returns 0 if the option is missing or invalid; urbdsetup reports an invalid
+// one.
 func (a *app) sizeOption() uint64 {
 	field, err := genl.ResizeOptions.Parse(genl.ResizeOptions.Find("size"), a.option("size"))
 	if err != nil {

@@ -12,10 +12,13 @@ import (
 	"github.com/urbd/urbd/internal/splitbrain"
 )
 
-// This file runs the handlers of a resource whose configuration has become unreadable, or no longer names the
-// resource on this host. It goes by the last configuration that was good.
+// This file runs the handlers of a resource, the administrator's programs for events such as fence-peer. The daemon
+// calls urbdadm for each event, and by then the configuration may be unreadable, or may no longer name this host. So
+// up, adjust and each handler's run store a note of the configured handlers, and that note is used when the
+// configuration fails.
 
-// rememberHandlers notes the handlers of resources. Without a note, a handler fails with its configuration.
+// rememberHandlers stores the note of each target's handlers. If that fails, a later handler can run only while the
+// configuration is good.
 func (a *app) rememberHandlers(targets []target) {
 	var names []string
 	for _, o := range config.Options(config.GroupHandler) {

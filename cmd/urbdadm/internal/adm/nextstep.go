@@ -13,8 +13,9 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-// This file adds the next step to the refusals that urbdadm words as drbdadm does. urbdsetup and
-// urbdmeta add their own.
+// This file adds the "next step" to a refusal: a sentence that tells the user what to do. urbdadm words its refusals as
+// drbdadm does, and prints the next step below them, except when it was called as drbdadm. urbdsetup and urbdmeta add
+// their own.
 
 // underDRBDName reports whether the program was called as drbdadm. It then keeps to DRBD's words,
 // because the programs that call it so may match them.
@@ -72,7 +73,7 @@ func (a *app) adviceOnTarget(cmd *command, arg string) string {
 		return fmt.Sprintf("The name behind one 'on' in %s has to be %s, which is what 'uname -n' prints here.", res.Section.Pos.File, a.node)
 	}
 	t, err := a.find(arg)
-	if err == nil { // The argument exists, and is more or less than cmd works on.
+	if err == nil { // The argument exists, but is wider or narrower than what cmd works on.
 		if cmd.scope == scopeOneVolume && t.only == nil {
 			return fmt.Sprintf("The volumes of %s are: %s.", name, strings.Join(volumeNames(t), ", "))
 		}

@@ -9,12 +9,12 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// Where a file has no node-id, the ids follow from the addresses. They are for the
-// first up: meta data and peers know them from then on, so a resource keeps the ids
-// that it runs with when its addresses change.
+// This file handles node ids that do not match. If a pair's configuration has no node-id, the ids are derived from the
+// order of the addresses. Once the resource is up, its meta data and its peer know those ids, so the resource keeps
+// them when the addresses change. The second half of the file plans a deliberate change of this node's id.
 
-// keepNodeIDs gives the hosts of t the ids that the resource runs with; own is ours.
-// It reports whether the addresses say something else.
+// keepNodeIDs swaps the derived ids of t's two hosts if the resource runs with them the other way round, and reports
+// whether it has. own is the id with which this node runs.
 func (t target) keepNodeIDs(own int) (changed bool) {
 	if t.host == nil || !t.res.DerivedIDs || own != 1-t.host.NodeID {
 		return false
@@ -23,8 +23,8 @@ func (t target) keepNodeIDs(own int) (changed bool) {
 	return true
 }
 
-// askNodeIDs is keepNodeIDs for a command that names peers by their ids. A handler
-// has been told its peer's.
+// askNodeIDs calls keepNodeIDs for a command that names peers by their ids. It asks the daemon for the running id,
+// except in a handler, whose environment has the peer's id.
 func (a *app) askNodeIDs(cmd *command, t target) {
 	switch {
 	case t.host == nil || !t.res.DerivedIDs:

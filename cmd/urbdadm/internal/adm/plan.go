@@ -12,21 +12,24 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// plan is what up or adjust is about to do to one resource. It is checked as a whole before its first
-// step. The checks refuse only what is known to go wrong; if a step fails all the same, undo.go takes
-// back the steps before it.
+// This file has the plans of up and adjust. A plan lists all calls of the lower tools for one resource, by stage
+// (stages.go). adjust.go fills it, and commit checks it as a whole before the first call runs. plandisks.go and
+// planpeers.go have further checks. The checks refuse only what is known to go wrong. If a call fails all the same,
+// undo.go takes back the earlier ones.
+
+// A plan is what up or adjust is about to do to one resource.
 type plan struct {
 	stages
 	a      *app
 	t      target
-	before *running // It is nil if the resource is not up.
+	before *running // The running configuration before the plan, or nil if the resource is not up.
 
-	reversible bool      // The daemon has told us the state before the plan, and adjust can lead back to it.
+	reversible bool      // The daemon has answered, so before is reliable, and undo can return to it.
 	renumbers  bool      // The own node id changes, so the resource is made anew.
-	state      *snapshot // It is asked for when a check first needs it.
+	state      *snapshot // The daemon's status, which the method snapshot fetches on first use.
 }
 
-// queueUp queues what brings a resource up. Of one that is partly up, it queues the rest.
+// queueUp queues the calls that bring a resource up. If the resource is partly up, it queues only the missing ones.
 func queueUp(a *app, t target, s *stages) error {
 	p := &plan{a: a, t: t}
 	if !a.opts.dryRun {
@@ -121,8 +124,8 @@ func (p *plan) refusal(why, advice string, args ...any) error {
 	return refusedPlan{fmt.Errorf("%s: %s. Nothing was changed.\n%s", p.t.res.Name, why, fmt.Sprintf(advice, args...)), exitUsage}
 }
 
-// refusalAs is refusal behind the line that the setup tool would have printed for the step, which
-// programs look for.
+// refusalAs is like refusal, but begins with the error line that urbdsetup would have printed for the step, because
+// programs look for that line.
 func (p *plan) refusalAs(object string, code genl.RetCode, why, advice string, args ...any) error {
 	text, _, _ := strings.Cut(code.Text(), "\n")
 	return refusedPlan{fmt.Errorf("%s: Failure: (%d) %s\n%w", object, code, text, p.refusal(why, advice, args...)), exitUsage}
@@ -156,8 +159,8 @@ func (c *call) peer() int {
 	return id
 }
 
-// checkMesh refuses a resource of three or more hosts that joins none of them. A resource that has
-// been used like that goes on working, with the warning of the configuration.
+// checkMesh refuses a resource of three or more hosts without any connection, if the plan would remove a peer or attach
+// a new disk. A resource that is already in use like that goes on working, with a warning.
 func (p *plan) checkMesh() error {
 	res := p.t.res
 	if len(res.Hosts) < 3 || len(res.Connections) > 0 || p.a.has("skip-net") {

@@ -17,7 +17,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file checks a plan against what is on the lower disks.
+// This file checks a plan of up or adjust (plan.go) against what is on the lower disks. A disk must exist and have meta
+// data, with one bitmap slot for each peer that has a disk. Where slots are lacking, the plan gets steps that free
+// those of former peers.
 
 // attached returns the volumes whose disks the plan attaches.
 func (p *plan) attached() []*config.Volume {
@@ -91,7 +93,7 @@ func (p *plan) planSlots() error {
 		}
 		sb, err := readSuperblock(v, !attaches || p.renumbers)
 		if err != nil {
-			continue // The daemon has the last word.
+			continue // The daemon reports such a disk when it attaches it.
 		}
 		forget, missing := slotsFor(&sb, p.peersOf(v), p.t.res.Hosts)
 		if missing > 0 {
@@ -153,7 +155,8 @@ func slotsFor(sb *md.Superblock, peers map[int]bool, hosts []*config.Host) (forg
 	return forget, max(missing-len(forget), 0)
 }
 
-// forget adds the steps that free the bitmap slot of a former peer, before any new peer is made.
+// forget adds the steps that free the bitmap slot of the former peer id, before any new peer is made. If the disk of v
+// is detached at that point, urbdmeta does that, and otherwise the daemon.
 func (p *plan) forget(id int, v *config.Volume, detached bool) error {
 	res := p.t.res.Name
 	if p.before.connection(id) != nil && !p.onPeer("del-peer", id) && !p.renumbers {

@@ -13,7 +13,10 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file checks that a plan takes neither the last good copy of a volume nor the quorum of a Primary.
+// This file checks that a plan of up or adjust (plan.go) takes away neither the last good copy of a volume nor the
+// quorum of a Primary. A good copy is an UpToDate disk. The checks begin with the daemon's status, called a snapshot
+// here, and have package forecast count the votes at each point of the plan. A Secondary may not see all nodes, so it
+// prefers what the Primary itself reports of its quorum.
 
 // snapshot is what "status --json" says of a resource.
 type snapshot struct {
@@ -25,8 +28,8 @@ type snapshot struct {
 type deviceSnapshot struct {
 	Volume  int    `json:"volume"`
 	Minor   int    `json:"minor"`
-	Size    uint64 `json:"size"` // KiB
-	Promise string `json:"promise"`
+	Size    uint64 `json:"size"`    // KiB
+	Promise string `json:"promise"` // It is "urbd" while the volume has a record (see promise.go).
 	Disk    string `json:"disk-state"`
 	Client  bool   `json:"client"`
 	Open    bool   `json:"open"`
@@ -87,6 +90,7 @@ func (c *peerSnapshot) volume(vnr int) peerVolumeSnapshot {
 	return peerVolumeSnapshot{}
 }
 
+// serves reports whether the peer is connected, and has an UpToDate disk of a volume.
 func (c *peerSnapshot) serves(vnr int) bool { return c.connected() && c.volume(vnr).Disk == "UpToDate" }
 
 // primaryPeer returns the peer that is Primary, or nil.
@@ -108,8 +112,8 @@ func (s *snapshot) primaryReachesMore(vnr int) bool {
 // removes reports whether the plan takes a peer away for good.
 func (p *plan) removes(id int) bool { return p.onPeer("del-peer", id) && !p.onPeer("new-peer", id) }
 
-// absentSets returns the sets of peers that the plan has away at the same time. Connections that are interrupted take
-// turns, and the peers that are removed go last.
+// absentSets returns each set of peers that is disconnected at the same time during the plan. Interrupted connections
+// take turns, so each is a set of its own. The last set has all peers that are removed.
 func (p *plan) absentSets() (all [][]int) {
 	var removed []int
 	for _, c := range p.snapshot().Connections {
@@ -159,8 +163,8 @@ func (p *plan) checkCopies() error {
 	return nil
 }
 
-// checkRemoval refuses to begin the removal of a volume with the last good disk that a Primary has. The
-// Primary gives that disk up only when it knows that the volume is being removed, from a peer that has done so.
+// checkRemoval refuses to begin the removal of a volume on the node with the last good disk, while there is a Primary.
+// The Primary lets that disk go only after another peer has removed the volume.
 func (p *plan) checkRemoval(d deviceSnapshot, otherServes bool) error {
 	lacksVolume := func(c peerSnapshot) bool { return c.connected() && c.volume(d.Volume).Replication == "Off" }
 	if d.Disk != "UpToDate" || otherServes || slices.ContainsFunc(p.snapshot().Connections, lacksVolume) {
@@ -196,7 +200,8 @@ func (p *plan) checkQuorum() error {
 		if p.t.host.Volume(d.Volume) == nil {
 			continue
 		}
-		// If the forecast finds no quorum now, there is nothing to lose, or the daemon knows more than its status tells.
+		// If the forecast finds no quorum even now, either there is none to lose, or the status lacks facts that the
+		// daemon has. The forecast is not used then.
 		foresees := d.Quorum && forecast.KeepsQuorum(p.votes(d, nil, false), neededNow, redundancyNow)
 		for _, away := range p.absentSets() {
 			loses := foresees && !forecast.KeepsQuorum(p.votes(d, away, p.onMinor("detach", d.Minor)), needed, redundancy)
@@ -226,8 +231,8 @@ func (p *plan) takesCopyThatPrimaryNeeds(d deviceSnapshot, redundancy forecast.R
 	return d.Disk == "UpToDate" && p.onMinor("detach", d.Minor) && primary.volume(d.Volume).QuorumWithoutUs == genl.QuorumLost
 }
 
-// lacksCopiesBesideNewcomers reports whether the Primary falls below its minimum redundancy when it has met the
-// disks that the plan adds, and has sent away those that it removes. It forgets the latter only afterwards.
+// lacksCopiesBesideNewcomers reports whether the Primary falls below quorum-minimum-redundancy in the middle of a
+// replacement: the old disks are disconnected but not yet forgotten, and the new ones are connected but not UpToDate.
 func (p *plan) lacksCopiesBesideNewcomers(d deviceSnapshot, away []int, redundancy forecast.Rule) bool {
 	s, all := p.snapshot(), p.votes(d, away, false)
 	anyLeaves, anyJoins := false, false
@@ -248,8 +253,8 @@ func (p *plan) lacksCopiesBesideNewcomers(d deviceSnapshot, away []int, redundan
 	return anyLeaves && anyJoins && !forecast.KeepsQuorum(all, 1, redundancy)
 }
 
-// votes returns what the nodes count for on the Primary while the plan has some peers away. If a peer
-// is Primary, it is taken to see the other nodes as this node does.
+// votes returns how each node counts for the Primary's quorum while the peers in away are disconnected, and with
+// detached, while our disk is detached. A Primary on another node is assumed to see the nodes as we do.
 func (p *plan) votes(d deviceSnapshot, away []int, detached bool) []forecast.Node {
 	s := p.snapshot()
 	primary := s.primaryPeer()
@@ -305,8 +310,8 @@ func (p *plan) farEndChanges(id int) bool {
 	return true
 }
 
-// quorumRules returns the quorum that the given options mean for the running resource. Without the option quorum, that is
-// a majority if the resource has a record.
+// quorumRules returns the rules for quorum and for quorum-minimum-redundancy that the options mean for the running
+// resource. Without the option quorum, a majority is needed if the resource has a record (see promise.go).
 func (p *plan) quorumRules(options config.List) (needed, redundancy forecast.Rule) {
 	if _, isSet := options.Get(config.Find(config.SectionOptions, "quorum")); !isSet {
 		if p.mayChangeVoters() && slices.ContainsFunc(p.snapshot().Devices, func(d deviceSnapshot) bool { return d.Promise == "urbd" }) {

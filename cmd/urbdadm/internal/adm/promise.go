@@ -9,10 +9,11 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// This file finds out whether a command line would end the guarantee that no acknowledged write is lost, which status
-// shows as "promise". That guarantee needs a record, and so a majority quorum and protocol C.
+// This file finds out whether a command line would end the "promise", urbd's guarantee of one writer and no lost write.
+// The promise rests on the record, the nodes' agreement on Primary and generation, which needs a majority quorum and
+// protocol C. harm.go calls these functions, and warns the user.
 
-// unfitQuorum returns the option quorum as a configuration has it if that value allows no record, and else "".
+// unfitQuorum returns "quorum VALUE" if that value of the option allows no record, and else "".
 func unfitQuorum(value string) string {
 	if value == "" || strings.EqualFold(value, "majority") {
 		return ""
@@ -46,7 +47,7 @@ func harmOfOption(r *control.Resource, unfit string) []health.Harm {
 	return health.HarmOfOption(r, unfit)
 }
 
-// harmOfAdjust is also that of "up", which adjusts a resource that is up.
+// harmOfAdjust returns the harm of adjust, and of up, which adjusts a resource that is up already.
 func (a *app) harmOfAdjust(t target, r *control.Resource) []health.Harm {
 	unfit := unfitQuorum(configuredQuorum(t))
 	if !a.has("skip-net") {
@@ -70,7 +71,7 @@ func (a *app) harmOfConnect(_ target, r *control.Resource) []health.Harm {
 	return health.HarmOfDiscarding(r)
 }
 
-// harmOfRepair is that of "split-brain --keep".
+// harmOfRepair returns the harm of "split-brain --keep".
 func (a *app) harmOfRepair(_ target, r *control.Resource) []health.Harm {
 	if a.option("keep") == "" {
 		return nil

@@ -11,6 +11,9 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
+// This file records which configuration file each running resource came from, as a symbolic link in the run directory.
+// The daemon calls urbdadm for a handler without naming a file, and urbdadm finds it by that link.
+
 // runDir holds run-time state: among it, links that say which configuration file
 // a running resource came from.
 var runDir = folders.Run

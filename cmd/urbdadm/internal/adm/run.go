@@ -18,6 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
+// This file runs calls (call.go) of the lower tools, urbdsetup and urbdmeta, and of handlers. do runs one call with its
+// timeout and its fallback. runStaged runs the plans of up and adjust stage by stage, and undoes the steps of a
+// resource after a failure. The end of the file builds the calls and the environment of handlers.
+
 // Exit codes of drbdadm.
 const (
 	exitUsage   = verb.ExitFailed
@@ -64,8 +68,8 @@ func (a *app) text(c *call) string {
 	return line(masked(argv))
 }
 
-// do runs c and what follows from its failure, or prints it in a dry run. It
-// returns the exit code.
+// do runs c, or prints it in a dry run, and returns the exit code. If c fails and has a fallback (orElse), do runs
+// that. The error of the first call is then shown only if the fallback fails too.
 func (a *app) do(c *call) int {
 	if a.opts.dryRun {
 		a.show(c)
@@ -112,6 +116,7 @@ func (a *app) doAll(calls []*call) int {
 	return code
 }
 
+// show prints c and its fallback, for a dry run.
 func (a *app) show(c *call) {
 	a.printLine(c)
 	if c.hideElse {
@@ -131,8 +136,8 @@ func (a *app) printLine(c *call) {
 // exec runs the child of c with our own standard streams.
 func (a *app) exec(c *call) int { return a.child(c, a.stdout) }
 
-// child runs the child of c with its output going to out, and returns its exit
-// code, 20 if there is none.
+// child runs c in a child process, with its output going to out. It returns the child's exit code, or exitExecute if
+// the child could not be run or has timed out. With many targets, one process serves many calls (series.go).
 func (a *app) child(c *call, out io.Writer) int {
 	ctx, cancel := context.Background(), context.CancelFunc(func() {})
 	limit := a.timeout(c.timeoutClass)
@@ -142,7 +147,8 @@ func (a *app) child(c *call, out io.Writer) int {
 	defer cancel()
 	argv, path := a.argv(c)
 	args, env := argv[1:], []string(nil)
-	if c.tool == toolSetup && a.opts.setup == "" { // another tool may not know how
+	if c.tool == toolSetup && a.opts.setup == "" {
+		// The secret is moved from the command line to the environment, which only our own urbdsetup reads.
 		args, env = withoutSecret(args)
 	}
 	if c.tool == toolShell {
@@ -155,7 +161,7 @@ func (a *app) child(c *call, out io.Writer) int {
 	a.offerChecksums(ctx, c)
 	errs := a.stderr
 	switch {
-	case len(c.orElse) > 0: // The failure is news only if the other way fails too.
+	case len(c.orElse) > 0: // The errors are held back, and matter only if the fallback fails too.
 		c.said = &bytes.Buffer{}
 		errs = c.said
 	case c.ignore && c.tool == toolMeta:
@@ -200,8 +206,8 @@ func (a *app) exitCode(err error, late bool, argv []string, limit time.Duration)
 	return exitExecute
 }
 
-// explainDown says so if c failed because its resource is not up. Of a resource that
-// is named in the call the setup tool has said it.
+// explainDown prints a hint if c has failed because its resource is not up. If the call names the resource, urbdsetup
+// has printed that hint itself, except for role and cstate.
 func (a *app) explainDown(cmd *command, c *call, code int) {
 	if code != exitConfig || c.tool != toolSetup || cmd.name == "new-resource" || c.args[1] == c.res && c.name != "role" && c.name != "cstate" {
 		return
@@ -229,11 +235,11 @@ func (a *app) shellVariable(t target) {
 	}
 }
 
-// runStaged plans a command for all targets and runs the stages. A resource whose plan is refused is left
-// as it is, and one whose step fails is made what it was. The other resources go on.
+// runStaged plans a command for all targets, and runs the stages. A resource whose plan is refused stays unchanged, and
+// a resource whose step fails is rolled back. The other resources go on.
 //
-// adjust-with-progress is for the boot: it takes nothing back, and gives a resource up only after a failure
-// that its later stages build on.
+// adjust-with-progress is for the boot: it rolls nothing back, and gives a resource up only after a failure that its
+// later stages depend on.
 func (a *app) runStaged(cmd *command, targets []target) (code int) {
 	locked, unlock := a.lockResources(targets)
 	defer unlock()
@@ -244,7 +250,7 @@ func (a *app) runStaged(cmd *command, targets []target) (code int) {
 			if !refused {
 				return a.refuse(exitConfig, err, checkDaemon)
 			}
-			fmt.Fprintln(a.stderr, err) // Its text ends with the next step.
+			fmt.Fprintln(a.stderr, err) // The error includes the advice to the user.
 			code = max(code, plan.exit)
 		}
 	}
@@ -301,8 +307,8 @@ func (a *app) runStages(s *stages, atBoot bool) (failed map[string]int) {
 	return failed
 }
 
-// independent reports whether the other steps of a resource in a stage are still tried after a failure:
-// one bad disk does not keep the other volumes from theirs.
+// independent reports whether the remaining calls of a resource in this stage are still tried after a failure. One bad
+// disk, for example, should not keep the disks of the other volumes from being attached.
 func independent(at stage) bool { return at == stageDisk || at == stageNetConnect }
 
 // giveUp marks all resources as failed.

@@ -7,6 +7,9 @@ import (
 	"github.com/urbd/urbd/internal/cli/series"
 )
 
+// This file saves process starts when a command has many targets. It starts urbdsetup or urbdmeta once, as a "server"
+// that runs a series of calls (package series). A server is a child of urbdadm, and has nothing to do with the daemon.
+
 // manyTargets is the number of targets from which a lower tool is started once for all calls, and not for each.
 const manyTargets = 8
 
@@ -26,7 +29,7 @@ func (a *app) server(c *call, path string) *series.Tool {
 	}
 	t, known := a.servers[path]
 	if !known {
-		t, _ = series.Start(path, a.stderr) // without it each call has its process
+		t, _ = series.Start(path, a.stderr) // If this fails, each call gets its own process.
 		if a.servers == nil {
 			a.servers = servers{}
 		}
@@ -49,7 +52,7 @@ func (a *app) serve(ctx context.Context, t *series.Tool, path string, args, env 
 	return end.Code, nil
 }
 
-// end ends all of them.
+// end stops all servers.
 func (s servers) end() {
 	for _, t := range s {
 		if t != nil {

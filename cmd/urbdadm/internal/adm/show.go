@@ -12,11 +12,11 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
-// The functions of this file print what the configuration says.
+// This file has the commands that only print: dump and the sh- commands, which show the configuration, and status.
 
 func (a *app) dump(targets []target) int {
 	tree := a.conf.Tree
-	if a.opts.dryRun || a.opts.verbose > 0 { // as drbdadm does: Pacemaker's agent looks for options that way
+	if a.opts.dryRun || a.opts.verbose > 0 { // As in drbdadm, this shows inherited options. Pacemaker's agent relies on it.
 		tree = tree.Inherited()
 	}
 	if len(targets) > 0 && !a.meansAll() {
@@ -184,7 +184,7 @@ func (a *app) shUdev(targets []target) int {
 // status shows what runs: all resources, or those named.
 func (a *app) status(targets []target) int {
 	opts := a.passOn()
-	if a.opts.verbose > 0 { // it asks for more of the status, not for the command
+	if a.opts.verbose > 0 { // For status, -v asks for more details, and does not print the call.
 		opts, a.opts.verbose = append(opts, "--verbose"), 0
 	}
 	if a.has("watch") {
@@ -196,7 +196,7 @@ func (a *app) status(targets []target) int {
 		if len(targets) > 1 || len(targets) == 1 && a.opts.targets[0] == "all" {
 			targets = nil
 		}
-		signal.Notify(make(chan os.Signal, 1), os.Interrupt) // the lower tool ends by it, and leaves the terminal in order
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt) // Only urbdsetup acts on Ctrl-C, and restores the terminal.
 	}
 	if len(targets) == 0 {
 		return a.statusOfAll(opts)

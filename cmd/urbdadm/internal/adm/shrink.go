@@ -31,17 +31,18 @@ func (a *app) confirmShrinking(targets []target) bool {
 	return true
 }
 
-// lossByResize describes what on the disk of v would not fit into a size, or returns "". If size is
-// empty, the configured one is meant.
+// lossByResize returns a sentence about the file system on the disk of v if that would not fit into size, and else "".
+// If size is empty, the configured size is meant.
 func lossByResize(v *config.Volume, size string) string {
 	if size == "" {
 		size, _ = v.DiskOptions.Get(config.Find(config.SectionDisk, "size"))
 	}
 	sectors, err := genl.ParseSize(size, 's')
 	if err != nil || sectors <= 0 {
-		return "" // The setup tool refuses a size that is none, and 0 is all that there is.
+		return "" // urbdsetup refuses an invalid size later, and 0 means the whole disk.
 	}
 	const looked = 128 << 10
+	// The file system's superblock is within the first 128 KiB of the disk.
 	start, err := readPastCache(v.Disk, 0, func(uint64) (uint64, error) { return 0, nil }, looked)
 	if err != nil {
 		return ""

@@ -29,6 +29,11 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file has the commands split-brain and split-brain-image. Package splitbrain does the work, and this file gives
+// it the configuration and the calls of the lower tools. "split-brain" is also the name of a handler, so the command
+// first finds out whether the daemon has called it. In a repair, the kept node is the one whose data stay, and the
+// other node first saves the blocks that it will lose.
+
 var savedBlocksDir = statefile.SplitBrain.Folder(folders.VarLib)
 
 const (
@@ -68,7 +73,8 @@ func (a *app) beforeResyncTarget(targets []target) int {
 	return a.runDirect(findCommand("before-resync-target"), targets)
 }
 
-// calledAsHandler tells the daemon's call of split-brain, and that of DRBD's users, from ours.
+// calledAsHandler reports whether split-brain is to run the handler: the daemon has called it, or a user has called it
+// as drbdadm.
 func (a *app) calledAsHandler() bool {
 	fromDaemon := os.Getenv("DRBD_MINOR") != "" || os.Getenv("DRBD_PEER_NODE_ID") != ""
 	return os.Getenv(inHandlerEnv) == "" && (fromDaemon || strings.HasPrefix(a.name, "drbd"))
@@ -183,7 +189,7 @@ func (a *app) repairSplitBrain(t target) error {
 	return repair.Run(ctx)
 }
 
-// repairNode is splitbrain.Node.
+// repairNode implements splitbrain.Node with calls of the lower tools.
 type repairNode struct {
 	a    *app
 	t    target
@@ -243,7 +249,7 @@ func (n *repairNode) Attach(volume int) error {
 	return n.run(n.a.attach(n.t, n.t.host.Volume(volume))...)
 }
 
-// plainWord matches what no shell and no ssh takes for anything but a word.
+// plainWord matches a word that has no special meaning to a shell or to ssh.
 var plainWord = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
 func (n *repairNode) ConnectKept(ctx context.Context) error {

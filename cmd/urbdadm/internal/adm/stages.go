@@ -2,8 +2,8 @@ package adm
 
 import "github.com/urbd/urbd/control/config"
 
-// stage is a step of up and adjust; all resources finish one before any starts
-// the next.
+// A stage is a phase of up and adjust. All resources finish one stage before any starts the next. In the names,
+// PrepDown removes objects and PrepUp creates them.
 type stage uint8
 
 // The stages, in order.
@@ -20,7 +20,7 @@ const (
 	stagePeerDevice
 	stageDisk
 	stageNetConnect
-	stageTurns // the same for connections that wait for an earlier one, in this order
+	stageTurns // All calls for the connections that are changed one after the other (adjustnet.go).
 	numStages
 )
 

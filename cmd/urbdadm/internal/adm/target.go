@@ -7,13 +7,16 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
+// This file resolves an argument such as r0, r0/1, r0:beta or minor-5 into a target: the part of the configuration on
+// which a command acts.
+
 func itoa(n int) string { return strconv.Itoa(n) }
 
 // local is a resource as this node sees it.
 type local struct {
 	res  *config.Resource
 	host *config.Host
-	node string // this machine, of several that a stacked host may be
+	node string // This machine's name. A stacked host stands for several machines.
 }
 
 func (l local) links() []config.Link { return l.res.LinksOf(l.host, l.node) }
@@ -24,9 +27,9 @@ func peerID(k config.Link) string { return itoa(k.Peer.NodeID) }
 // target is what one argument names: a resource, or part of it.
 type target struct {
 	local
-	name  string         // as typed
-	only  *config.Volume // nil: all volumes
-	onlyK *config.Link   // nil: all connections
+	name  string         // The argument as it was typed.
+	only  *config.Volume // The one volume that was named, or nil for all.
+	onlyK *config.Link   // The one connection that was named, or nil for all.
 }
 
 // implied reports whether the resource has just one volume, without a number. The resource's name then also stands for

@@ -14,19 +14,19 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
-// This file takes back the steps of a command whose later step has failed. The output of show is a
-// configuration, so the way back is an adjust to what show said before the command.
+// This file takes back the steps of a command whose later step has failed. The output of "urbdsetup show" is a valid
+// configuration, so the way back is an adjust to what show printed before the command.
 
-// canBeUndone reports whether there is a way back from a plan that has failed. A change of the own node id
-// has one until it touches the meta data or takes the resource down.
+// canBeUndone reports whether a failed plan can be rolled back. A change of this node's id can, until it has touched
+// the meta data or taken the resource down.
 func (p *plan) canBeUndone() bool {
 	givesUpOldID := func(c *call) bool { return c.begun && (c.tool == toolMeta || c.name == "down") }
 	return p.reversible && !(p.renumbers && slices.ContainsFunc(p.calls[stagePrereq], givesUpOldID))
 }
 
-// undo makes a resource what it was before, and tells the user whether that has worked. before is nil
-// if the resource was not up. A disk that the command has attached to an existing volume stays attached,
-// because it may be a good copy by now.
+// undo returns a resource to the configuration before, and tells the user whether that has worked. before is nil if the
+// resource was not up. A disk that the command has attached to an existing volume stays attached, because it may be a
+// good copy by now.
 func (a *app) undo(name string, before *running) {
 	back, opts := *a, *a.opts
 	opts.passOn, opts.command = nil, "adjust"
@@ -42,6 +42,7 @@ func (a *app) undo(name string, before *running) {
 	fmt.Fprintf(a.stderr, "%s: the earlier steps were taken back.\n", name)
 }
 
+// wayBack returns the calls that undo runs. It leaves out the connects of connections that were StandAlone before.
 func (a *app) wayBack(name string, before *running) ([]*call, error) {
 	now, err := a.runningResource(name)
 	switch {

@@ -12,8 +12,10 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
-// This file checks the options that a command hands on. The lower tools check theirs too, but that is too late: a
-// command may have several steps, and some commands turn to urbdmeta when urbdsetup has refused.
+// This file checks the options that a command passes on to the lower tools, urbdsetup and urbdmeta. Those check their
+// options too, but too late: a command may have several steps, and some commands fall back to urbdmeta when urbdsetup
+// has refused. A "word" here is an argument between "--" and the command, which drbdadm passes on without looking at
+// it.
 
 // setupOptions has the options of urbdsetup that the commands of urbdadm hand on.
 var setupOptions = map[string]*genl.OptionSet{
@@ -34,8 +36,8 @@ func (c *command) lowerToolChecksWords() bool {
 		"set-gi", "wipe-md", "status", "wait-connect", "wait-sync", "wait-con-int"}, c.name)
 }
 
-// nameWords finds out which options of urbdsetup are meant by the words that stood behind "--" and are no options of
-// urbdadm, such as abbreviations. It returns the first word that is none.
+// nameWords resolves each word to the option of urbdsetup that it stands for, perhaps as an abbreviation. It returns
+// the first word that is no such option.
 func (a *app) nameWords(cmd *command) (unknown string, found bool) {
 	var named []passed
 	for words := a.opts.passOn; len(words) > 0; words = words[1:] {
