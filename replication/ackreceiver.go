@@ -9,8 +9,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file does the work of DRBD's ack receiver: it handles the acks on a peer's control stream. Pings are
-// in connection_keepalive.go.
+// This file does the work of DRBD's ack receiver: it handles the acks on a peer's control stream. A block ack answers
+// one write. A barrier ack says that an epoch, which is the writes between two barriers, is on stable storage. Each ack
+// becomes an event in the state machine of its requests (request_lifecycle.go). Pings are in connection_keepalive.go.
 
 var ackEvents = [...]reqEvent{
 	wire.PRecvAck:    recvAckedByPeer,

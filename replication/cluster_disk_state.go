@@ -14,8 +14,14 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file evaluates the states of our disk and of the peers' disks in a cluster. It collects the facts, and package
-// cluster makes the decisions.
+// This file evaluates the states of our disk and of the peers' disks in a cluster. A node of a cluster does not simply
+// believe a disk state: each time the rules run (cluster_step.go), it derives the state from the status reports of all
+// nodes. This file collects the facts, and package cluster makes the decisions.
+//
+// A leader is a Primary that has announced its data, and a disk follows it if it has those data and gets its writes.
+// The writers of a disk are the leaders that write to it. A stamp names the data of a disk within their generation, so
+// equal stamps mean equal data. The record is the value, agreed on by Paxos, that names the current generation (Gen)
+// and the one that is being begun (Next).
 
 // followWriters tracks which Primaries write to us. A Primary that has stopped still counts as a writer until all its
 // writes are on stable storage, and are marked toward the nodes that lack them. Until then our stamp counts writes that
@@ -173,7 +179,8 @@ func (d *Device) isNext(gen uint64) bool {
 	return d.anyMember(func(p *PeerDevice) bool { return p.leads() && d.succeeds(gen, d.gens.Current(), p.conn.peer) })
 }
 
-// hasDataOf reports whether our disk has the data that a Primary of our generation shows to its applications.
+// hasDataOf reports whether our disk has the data that the leader p, which is in our generation, shows to its
+// applications. That is so if we have the leader's stamp, or are known to be equal to a disk that follows the leader.
 func (d *Device) hasDataOf(p *PeerDevice, leader *peerreport.Report) bool {
 	if !p.conn.sendsReports() || d.cluster.stamp.Same(leader.Stamp) {
 		return true // A kernel would have begun a resync if the data differed.
@@ -301,7 +308,8 @@ func (p *PeerDevice) evaluatedDisk() state.Disk {
 	answered := p.conn.sendsReports() && !p.silent()
 	follows := answered && theirs.Is(peerreport.Follows) && theirs.Writers&d.c.self() != 0
 	if p.conn.decidesResyncsItself() {
-		// A disk that chooseData skips must not serve us either, or writes would be answered without a new generation.
+		// A kernel's disk that a Primary out of our reach writes to is skipped by chooseData. It must not count as
+		// following us either, or writes would be answered without a new generation.
 		isPassedOver := !d.cluster.leads && d.c.anyUnreachable(theirs.Writers)
 		follows = w.kernel.Resync != kernelpeer.ToPeer && !isPassedOver
 	}
@@ -315,8 +323,9 @@ func (p *PeerDevice) evaluatedDisk() state.Disk {
 	})
 }
 
-// behindOthers reports whether we or another peer have, or know of, a newer generation than this peer's. A disk at the
-// dead end of a fork is behind too, as long as a connected disk has the data that we remember (rule CurrentVoters).
+// behindOthers reports whether we or another peer have, or know of, a newer generation than this peer's. A disk whose
+// generation has forked off (see isDeadEnd) is behind too, as long as a connected disk has the generation that we
+// remember as the newest (rule CurrentVoters).
 func (p *PeerDevice) behindOthers(theirs *peerreport.Report) bool {
 	if theirs.Is(peerreport.Follows) || p.prevails() {
 		return false

@@ -9,8 +9,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file removes a node that is gone for good from the meta data. Its bitmap slot becomes free for another
-// node, and it no longer counts for quorum.
+// This file removes a node that is gone for good from the meta data. Its bitmap slot becomes free for another node, and
+// it no longer counts for quorum. Device.gens has a bitmap UUID for each peer, which names the generation from which
+// the bits toward that peer count. The peer -1 stands for the entry that is used while no peer is configured.
 
 // forgetPeer removes the node from every attached disk. Mirrors drbd_adm_forget_peer.
 func (c *Core) forgetPeer(cmd *Command) {

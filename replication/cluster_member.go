@@ -12,9 +12,19 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file handles what a peer in a cluster tells us about a volume: its status report, its generations and its state.
+// This file handles what a peer in a cluster tells us about a volume. A cluster is a resource whose nodes exchange
+// status reports (cluster_mode.go). An urbd peer sends its generations (P_UUIDS110), its status report (P_PEER_REPORT)
+// and its state (P_STATE) in that order, and all three take effect with the P_STATE. The first P_STATE of a connection
+// makes the peer a member, which is a peer with which the volume replicates. The handlers mostly note what the peer has
+// said, and the rules in cluster_step.go act on it afterwards.
+//
+// A leader is a Primary that has announced which data its applications see. A follower is a disk that has those data
+// and gets the leader's writes. A stamp names the data of a disk within their generation, like a position in a log of
+// writes. An offer is the bitmap that a node sends to propose a resync (resync_cluster.go). Package peerreport explains
+// the fields and flags of a report.
 
-// onStatusReport stores a P_PEER_REPORT until the P_STATE that follows it arrives.
+// onStatusReport stores a P_PEER_REPORT until the P_STATE that follows it arrives. Only a node of a cluster sends that
+// packet, so our resource becomes a cluster too.
 func (c *Core) onStatusReport(n *Connection, p *PeerDevice, ev *Event) error {
 	if p == nil || !n.sendsReports() {
 		return fmt.Errorf("it was not agreed on, or is of no volume")
@@ -58,7 +68,9 @@ func (p *PeerDevice) hearStatusReport() {
 	}
 }
 
-// hearLeader handles the status report of a Primary that has data. was is the peer's previous report.
+// hearLeader handles the status report of a leader. was is the peer's previous report, and is the new one. We count
+// each write that the leader sends us in our copy of its stamp. So if the two reports have the same stamp, the leader
+// has neither written without us in between nor announced other data.
 func (p *PeerDevice) hearLeader(was, is *peerreport.Report) {
 	w := p.exchange()
 	p.ledBesideAnother = is.HasTwoWriters()
@@ -67,7 +79,7 @@ func (p *PeerDevice) hearLeader(was, is *peerreport.Report) {
 		w.fedFrom = is.Stamp.At
 	}
 	if !goesOn && !is.HasTwoWriters() && p.conn.sendsReports() {
-		p.dev.noteEarlyWrites() // The data that the Primary announces may lack its earlier writes.
+		p.dev.noteEarlyWrites() // The newly announced data may lack writes that this Primary has sent us before.
 	}
 	if !is.Is(peerreport.Feeds) && is.HasTwoWriters() {
 		w.flush = flushAsked{} // The Primary goes on writing without us.
@@ -122,7 +134,8 @@ func (d *Device) skipFirstSync(gen uint64) {
 	d.c.request("skipped initial sync", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
 }
 
-// onMemberState handles the P_STATE of a peer in a cluster. The word is in 8.4's numbers.
+// onMemberState handles the P_STATE of a peer in a cluster. The caller has converted the disk states in word to DRBD
+// 8.4's numbering, which the core uses for the state words of both dialects.
 func (p *PeerDevice) onMemberState(word wire.StateWord) error {
 	d, n, w := p.dev, p.conn, p.exchange()
 	claim, ok := state.DiskFrom84(word.Disk())
@@ -142,6 +155,8 @@ func (p *PeerDevice) onMemberState(word wire.StateWord) error {
 			return nil // The peer confirms that our volume is being removed.
 		}
 	}
+	// meets is true for the first P_STATE of the volume on this connection. was and before are the replication state
+	// and the disk state from the peer's previous P_STATE.
 	meets, was, before := !p.established(), state.Repl(p.peerRepl), w.claimedDisk
 	w.claimedDisk, w.quorate, p.peerRepl = claim, word.Has(wire.StateQuorum), word.Conn()
 	p.leaving = p.leaving && claim == before && word != w.last
@@ -173,6 +188,7 @@ func (p *PeerDevice) onMemberState(word wire.StateWord) error {
 func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 	is := state.Repl(p.peerRepl)
 	switch relation, _ := p.relation(); {
+	// The first three cases begin the replication: as the source of a resync, as its target, or without one.
 	case !p.established() && p.owesOffer():
 		p.chooseKindOfOffer()
 		return state.WFBitMapS
@@ -215,6 +231,7 @@ func (p *PeerDevice) takeState(word wire.StateWord, role state.Role, next state.
 func (p *PeerDevice) answerFirstState(word wire.StateWord) {
 	d, w := p.dev, p.exchange()
 	w.kernel.NoteStability(d.stable() && d.disk >= state.Outdated)
+	// The peer has our generation and does not follow us yet, so a new generation is due before the next write.
 	if d.c.role == state.Primary && d.gens.MayExpose(p.peerReport().Gen) {
 		d.gens.PeerJoinedWithOurData()
 	}
@@ -235,14 +252,18 @@ func (p *PeerDevice) followPeersResync(was state.Repl) {
 		p.ov.PeerJoined()
 	}
 	switch {
+	// The peer drives the verify, and has ended it.
 	case p.repl == state.VerifyT && p.ov.HasBegun() && is == state.Established:
 		p.verifyEnds()
 	case p.repl.Verifying() && !is.Verifying() && p.ov.IsLeftByPeer():
 		p.moveTo(state.Established, "the peer has left the verify")
+	// The peer had pulled ahead under congestion, and now begins to send what we missed.
 	case p.repl == state.Behind && was == state.Ahead && is.Syncing():
 		p.startTarget9()
+	// Only the target may end a resync, yet our source has left one that we have accepted.
 	case was.IsSource() && is == state.Established && p.repl != state.Established && p.source() && (p.repl != state.WFBitMapT || p.exchange().offer.Replied):
 		p.conn.connectAnew("the source has left the resync: connecting anew")
+	// The peer has withdrawn an offer that we have not answered.
 	case was == state.WFBitMapS && is == state.Established && !p.exchange().offer.Replied:
 		p.exchange().offer.Received, p.recv = false, bitmapReceiver{}
 	case was == state.WFBitMapT && is == state.Established && p.conn.tradesOffers():
@@ -267,8 +288,10 @@ func (p *PeerDevice) handshakeOutcome(disk state.Disk, role state.Role) uuid.Out
 	return uuid9.Meet(link, &w.sentUUIDs, w.peerUUIDs, &in)
 }
 
-// noteWhoGivesWay records which node discards its generation when a policy or an administrator has resolved a split
-// brain, or has overruled the order of the generations.
+// noteWhoGivesWay runs when a peer joins. If the handshake picks a resync source although the generations have forked,
+// or picks the older generation, a split-brain policy or an administrator has decided that. The function then notes
+// which generation loses, so that the cluster's rules follow the decision (see relation). It also ends the volume's
+// record, the agreed name of the current generation, if the winning data are not current by that record.
 func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	d, w := p.dev, p.exchange()
 	disk, err := p.peerDiskOf(w.claimedDisk.To84())
@@ -289,8 +312,10 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	if w.resolvedRelation == uuid9.Older {
 		loser = &in.Self
 	}
+	// An Inconsistent disk loses to any source without anybody's decision. A third disk may then still have its
+	// generation, with answered writes, so we must go on remembering that generation (rule CurrentVoters).
 	w.losesUnasked = loser.Disk == state.Inconsistent && loser.Flags&uuid.FlagDiscardMyData == 0
-	if !w.losesUnasked { // Otherwise a third disk may have the losing generation, with answered writes (rule CurrentVoters).
+	if !w.losesUnasked { // The losing generation was given up on purpose, so we stop treating it as the newest.
 		d.cluster.currentVoter.Forget(w.losingGeneration)
 	}
 	winner := w.sentUUIDs.Current
@@ -304,8 +329,8 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 }
 
 // expireDiscards cancels connect --discard-my-data toward the peers that have not joined since that command. It is
-// called when our disk has received the cluster's current data. The administrator gave up the old data, not these, and
-// a peer that was away would overwrite them with older ones.
+// called when our disk has received the cluster's current data. The administrator meant to discard the data that the
+// disk had before. If the flag stayed, a peer that was away could overwrite the current data with its older ones.
 func (c *Core) expireDiscards() {
 	for _, n := range c.connections() {
 		if n == nil || !n.discardOnce {
@@ -328,6 +353,8 @@ func (d *Device) endNegotiation() {
 		return
 	}
 	for p := range d.members() {
+		// We wait for a peer with a disk to send its generations, and for a leader to answer our status report. We also
+		// wait until our meta data no longer exclude a connected peer from quorum (rule ClearBeforeConnect).
 		if !p.answered && p.exchange().claimedDisk >= state.Negotiating || p.leads() && p.silent() || p.exclusionIsStored() {
 			return
 		}
@@ -343,15 +370,13 @@ func (d *Device) endNegotiation() {
 	d.c.request("attach", func(s *resource.State) { d.of(s).Move(min(d.negotiated, state.Consistent)) })
 }
 
-// attachAwaitsStoredDisk reports whether a consistent disk that a Primary is attaching must stay Negotiating until some
-// peer has stored that its own disk is UpToDate. Our disk is about to become Inconsistent, and a power cut before the
-// peer's store would leave no good disk (guarantee Convergence).
+// attachAwaitsStoredDisk reports whether a consistent disk that a Primary is attaching must stay Negotiating. Our disk
+// is about to become Inconsistent, as the target of a resync. So some peer must first have written to its meta data
+// that its own disk is UpToDate, or a power cut would leave no UpToDate disk (guarantee Convergence).
 //
-// An invalidate waits for the same reason, and so does the promotion of a node whose disk is consistent but not
-// UpToDate. While an invalidate waits, its disk cannot be the source for another invalidate, and its node refuses a
-// resize and an unforced detach of other disks, because each of those could take the other good disk away. A detach
-// does not wait, because its disk stays consistent. Neither does a Primary that resumes after its daemon was replaced,
-// or a disk that grows outside a transaction.
+// Two other operations wait for the same reason: an invalidate (startInvalidated), and the promotion of a node whose
+// disk is consistent but not UpToDate (reliesOnOldReport). A detach does not wait, because its disk stays consistent.
+// Neither does a Primary that resumes after its daemon was replaced, or a disk that grows outside a transaction.
 func (d *Device) attachAwaitsStoredDisk() bool {
 	return d.disk == state.Negotiating && d.c.role == state.Primary && d.negotiated > state.Inconsistent && d.goodPeersAreUnstored()
 }

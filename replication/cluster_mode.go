@@ -41,8 +41,8 @@ import (
 //   - Sizes and clients. In a cluster a volume's size depends on more nodes than the one that we have just heard from.
 //     A peer may show a disk before our configuration gives it one, because nodes are adjusted in any order.
 
-// considerCluster makes the resource a cluster if it has something that the rules of a pair cannot handle: a
-// third node, quorum, or disks of day 0.
+// considerCluster makes the resource a cluster if it has something that the rules of a pair cannot handle: a third
+// node, quorum, or disks of day 0, the generation that new disks share because they read as zeroes.
 func (c *Core) considerCluster() {
 	needs := func(d *Device) bool {
 		first, _ := d.store.DayZero()

@@ -11,13 +11,15 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file tracks which nodes have which writes. A dagtag is the position of a write in the stream of a
-// node's writes, counted in sectors.
+// This file tracks which nodes have which writes. Its first part runs on the Primary that sends the writes, its second
+// on the nodes that receive them, and its third is for a pair. A dagtag, in DRBD's term, is the position of a write in
+// the stream of a node's writes, counted in sectors. A stamp names the data of a disk within their generation, and its
+// position advances with each write.
 
-// When several nodes get a Primary's writes, each of them tracks what the others lack, in case the Primary
-// is lost. When all peers have answered a write, the Primary tells them with P_PEER_ACK which nodes have it.
-// Until then the peers keep the write's extents in their activity logs, and if the Primary is lost they
-// count all other nodes as lacking the write.
+// This part runs on the Primary. When several nodes get a Primary's writes, each of them tracks what the others lack,
+// in case the Primary is lost. When all peers have answered a write, the Primary tells them with P_PEER_ACK which nodes
+// have it. Until then the peers keep the write's extents in their activity logs, and if the Primary is lost they count
+// all other nodes as lacking the write.
 
 // ownWrites lists, in the order of their dagtags, our writes for which no P_PEER_ACK has been sent yet.
 type ownWrites struct {
@@ -29,12 +31,13 @@ type ownWrites struct {
 	heldUntil int64  // When peer-ack-delay has passed since that write.
 }
 
+// ownWrite is one of our writes for which the peers have yet to get a P_PEER_ACK.
 type ownWrite struct {
 	dagtag uint64
-	has    nodes.Set
+	has    nodes.Set // The nodes that have done the write. It is valid once done is true.
 	void   nodes.Set // Nodes that have lost their disk since the write. They may have another disk by now.
 	vol    uint16
-	done   bool
+	done   bool // The write has left the transfer log, so all peers have answered or are gone.
 }
 
 // owePeerAck notes a write for which the peers of a cluster must get a P_PEER_ACK.
@@ -126,6 +129,7 @@ func (c *Core) sendPeerAcks() {
 	}
 }
 
+// tellWhoHas sends the P_PEER_ACK for w and the writes before it to each peer that got w over its present connection.
 func (c *Core) tellWhoHas(w *ownWrite) {
 	for _, n := range c.connections() {
 		if n != nil && n.usable() && n.usesDagtags() && w.has.Has(int(n.peer)) && w.dagtag > n.dagtagAtLoss {
@@ -152,9 +156,9 @@ func (n *Connection) sendTag9(r *Request) {
 	n.link.tagged, n.link.dagtag = true, r.dagtag
 }
 
-// ackPeer9 tells the peer which nodes have the writes that it has just reported stable. These are count
-// writes, starting at the index first of the transfer log. Consecutive writes that the same nodes have share
-// one P_PEER_ACK.
+// ackPeer9 runs in a pair, and tells the peer which nodes have the writes that it has just reported stable. These are
+// count writes, starting at the index first of the transfer log. Consecutive writes that the same nodes have share one
+// P_PEER_ACK.
 func (c *Core) ackPeer9(n *Connection, first int32, count uint32) {
 	if !n.usesDagtags() {
 		return
@@ -191,6 +195,7 @@ type gotWrites struct {
 	first  int
 }
 
+// gotWrite is a peer's write of n sectors that waits for its P_PEER_ACK.
 type gotWrite struct {
 	at     uint64    // The position of our stamp after this write.
 	void   nodes.Set // The nodes that count as lacking the write, whatever the Primary says.
@@ -246,7 +251,8 @@ func (p *PeerDevice) namedSecondWriter() bool {
 	return p.conn.sendsReports() && p.exchange().heard.Writers&^p.conn.node() != 0
 }
 
-// advancePeerPosition advances our copy of the peer's dagtag and stamp by one write, whether or not we can do that write.
+// advancePeerPosition advances our copy of the peer's dagtag and stamp by one write, whether or not our disk can do
+// that write.
 func (p *PeerDevice) advancePeerPosition(sectors unit.Sector) {
 	p.conn.got.dagtag += uint64(sectors)
 	if p.dev.c.isCluster() {

@@ -14,6 +14,11 @@ import (
 // This file has the Primary of a cluster choose and announce the data that its applications see (rule AnnounceData).
 // Those data may be on its own disk or on a peer's. A Primary that has announced data is called a leader, and the nodes
 // with the same data follow it.
+//
+// The Primary announces a generation and a stamp, which names the data within that generation, and holds all requests
+// until each peer has said whether it has those data. runPrimaryRules is one of the rules in cluster_step.go. The
+// record is the value, agreed on by Paxos, that names the volume's current generation (Gen) and the one that is being
+// begun (Next). A disk in either of the two is called current.
 
 // defaultAnswerTimeout is how long requests wait for a peer's status report, in ns, if the option timeout or ko-count
 // is 0.
@@ -58,6 +63,7 @@ func (d *Device) runPrimaryRules() {
 			d.beginGenerationIfDue() // Writes that were answered before the crash may be on no other disk.
 		}
 	}
+	// The rest needs the answers of all peers to our last announcement.
 	if cs.awaitsFollowers && d.anyMember((*PeerDevice).silent) {
 		return
 	}
@@ -67,6 +73,9 @@ func (d *Device) runPrimaryRules() {
 	if d.continueServerChoice() {
 		return
 	}
+	// Requests go on if our disk or a follower's has the data. Without such a disk we try to announce a peer's data,
+	// and the requests then wait for the answers. If there are none to announce, the requests are released to fail or
+	// to be suspended, unless a peer is about to have usable data.
 	if d.disk == state.UpToDate || cs.leads && d.peerServes() || !d.chooseData() && (cs.leads || !d.anyMember((*PeerDevice).aboutToServe)) {
 		d.setAwaitsFollowers(false)
 	}
@@ -88,8 +97,8 @@ func (d *Device) evaluateOwnDisk() {
 }
 
 // leaveUnusedGeneration takes our Inconsistent disk back from the record's Next to its Gen, if the UpToDate disks have
-// Gen. They could not be the resync source of a disk that seems newer. Nothing is lost, because no write was answered
-// in Next (rule ConfirmedWrites).
+// Gen. Our disk would otherwise seem newer than those disks, and could get no resync from them. Nothing is lost,
+// because a Primary answers no write in a generation while it is only Next (rule ConfirmedWrites).
 func (d *Device) leaveUnusedGeneration() {
 	if d.disk != state.Inconsistent || !d.recorded() {
 		return
@@ -161,7 +170,7 @@ func (d *Device) knowsOfNewerData(theirs *peerreport.Report) bool {
 
 // goBackToRecordedGeneration makes a Primary without data expose the record's Gen again, so that it accepts every disk
 // that the record calls current. The Primary may have taken the record's Next from a disk that is gone, or that has
-// lost that generation.
+// lost that generation. Next is then called withdrawn, and Device.gens keeps it as Unseen.
 func (d *Device) goBackToRecordedGeneration() {
 	if !d.c.inUse() || !d.recorded() {
 		return
@@ -189,8 +198,9 @@ func (d *Device) goBackToRecordedGeneration() {
 }
 
 // returnToConfirmedGeneration undoes goBackToRecordedGeneration when the record has taken the withdrawn generation as
-// its Gen after all. A second Primary can cause that (rule Consent). If we stayed in the earlier generation, we would
-// refuse our own disk, which may be the only current one (rule AnnounceData).
+// its Gen after all. That can happen with two Primaries, because a Primary without data is not asked before the record
+// moves on (rule Consent). If we stayed in the earlier generation, we would refuse our own disk, which may be the only
+// current one (rule AnnounceData).
 func (d *Device) returnToConfirmedGeneration() {
 	c := d.c
 	if d.gens.Unseen() == 0 || !c.inUse() || !d.recorded() || d.record.rules.Newest().Gen != plainGen(d.gens.Unseen()) {

@@ -14,8 +14,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the state that the rules of a cluster work on, and small helpers for them. cluster_step.go runs
-// the rules.
+// This file has the state that the rules of a cluster work on, and small helpers for them. cluster_step.go runs the
+// rules.
+//
+// A member is a peer with which a volume replicates now. A leader is a Primary that has announced its data, and a disk
+// follows it if it has those data and gets its writes. A stamp names the data of a disk within their generation: it has
+// a random line, and a position that counts the writes on that line. A server is a peer whose disk a diskless node
+// uses.
 
 // membership is what a resource knows about its cluster.
 type membership struct {
@@ -83,9 +88,9 @@ type clusterState struct {
 	holdoffEnds  int64 // If our disk fails a write before this time, it accepts no resync until then.
 	delaysResync bool  // Our disk has failed such a write, and holdoffEnds has not come yet.
 
-	awaited      awaitedVotes
-	currentVoter currentVoter
-	excludedBy   nodes.Set // The peers that exclude us from quorum: we left them Outdated, and have not met them since.
+	awaited      awaitedVotes // The votes that our peers have yet to store.
+	currentVoter currentVoter // The newest generation that we know to have been in use.
+	excludedBy   nodes.Set    // The peers that exclude us from quorum: we left them Outdated, and have not met them since.
 }
 
 // peerExchange is the state of a volume between two nodes of a cluster. It lasts as long as their connection.
@@ -107,7 +112,7 @@ type peerExchange struct {
 	losingGeneration uint64         // The generation that lost that decision. The decision holds while the losing node has it.
 	losesUnasked     bool           // No one decided: the losing disk is Inconsistent, and takes the data of any source.
 
-	offer cluster.Offer
+	offer cluster.Offer // How far the offer of a resync between the two nodes has got.
 	// resyncFailed is true if a resync from the peer's present disk left blocks out, and our disk has not been UpToDate
 	// since.
 	resyncFailed   bool
@@ -123,10 +128,10 @@ type peerExchange struct {
 
 // flushAsked describes a P_FLUSH_REQUESTS that we have sent as a resync target.
 type flushAsked struct {
-	seq    uint64
-	source *PeerDevice
-	moves  uint32 // The source's count of state changes, which tells one resync from the next.
-	acked  bool   // The source has answered.
+	seq    uint64      // The number of the request, which its answer repeats.
+	source *PeerDevice // Our resync source, which has to answer.
+	moves  uint32      // The source's count of state changes, which tells one resync from the next.
+	acked  bool        // The source has answered.
 
 	written uint64 // How many answers of the resync had been written when we asked.
 	again   bool   // An earlier request of the same resync has been answered.

@@ -14,6 +14,11 @@ import (
 
 // This file builds our status report for a peer, and sends it when it has changed. It also provides the peer's status
 // report, which for a kernel is put together from other packets.
+//
+// A status report (P_PEER_REPORT) describes a volume on one node: the state, generation and stamp of its disk, and the
+// Primaries that write to it. The rules of a cluster decide everything from these reports. A report has a serial number
+// that the peer echoes in its own, so a node can tell that the peer has seen it. "Kernel" means a peer that runs DRBD
+// in the Linux kernel, which sends no reports.
 
 // ourReport returns our present status report for the peer. Package peerreport explains its fields and flags.
 func (p *PeerDevice) ourReport() peerreport.Report {

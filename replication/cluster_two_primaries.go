@@ -14,7 +14,10 @@ import (
 )
 
 // This file has what is special about two Primaries in a cluster (rule DualPrimaryData). record_two_primaries.go has
-// what a record adds to that. The servers of a diskless Primary are the peers whose disks it uses.
+// what a record, the agreed name of the Primaries and the generation, adds to that. The servers of a diskless Primary
+// are the peers whose disks it uses, and a Primary's followers are the disks that get its writes. A stamp names the
+// data of a disk by a random line and a count of the writes on that line. To draw a generation is to choose its UUID,
+// and to expose one is to let applications see it.
 //
 // Each node counts the writes of the two in an order of its own, so equal stamps need not mean equal data:
 //
@@ -53,7 +56,7 @@ func (d *Device) followOtherPrimary() {
 }
 
 // goesOnFromOurs reports whether gen is a generation that the peer began directly after the one that we expose, or
-// after the one that we withdrew.
+// after the one that we withdrew (see withdrewGeneration).
 func (p *PeerDevice) goesOnFromOurs(gen uint64) bool {
 	d, peer := p.dev, int(p.conn.peer)
 	return uuid9.IsChild(gen, d.gens.Exposed(), peer) || d.withdrewGeneration() && uuid9.IsChild(gen, d.gens.Unseen(), peer)
@@ -187,8 +190,8 @@ func (d *Device) lostOneOfTwo(gone nodes.Set) {
 }
 
 // awaitServers holds requests until our servers have lost the other Primary too. That Primary may be alive and waiting
-// for the same thing. The node for which first is true has priority: it waits twice as long, so the other node times
-// out and gives way.
+// for the same thing. first is true on the one of the two that has priority. It waits twice as long, so that the other
+// one times out and gives way.
 func (d *Device) awaitServers(first bool) {
 	var timeout int64
 	for p := range d.members() {

@@ -14,6 +14,9 @@ import (
 // Each node counts the writes of the two in an order of its own, so equal counts can hide a write that one disk lacks.
 // We therefore list the writes that a peer has missed within our generation, until their Primary has repeated them. A
 // write that has lost a conflict is always repeated.
+//
+// A stamp names the data of a disk by that count. A write loses a conflict if the other Primary writes to the same
+// place at the same time (request_conflict.go).
 
 // maxUnrepeated limits the list of writes that a peer has missed. If the peer misses more, it counts as lacking a
 // write until it gets a resync, or a new generation leaves it behind.

@@ -10,7 +10,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file defines the commands that the shell gives to the core, and their arguments.
+// This file defines the commands that the shell, the code around the core that does all I/O, gives to the core in an
+// EvCommand. Some come from an administrator. Others report what the shell has noticed, or answer a question that the
+// core has asked in its Effects. command_dispatch.go carries them out. The engine is the shell in the daemon, and it is
+// replaced together with its core when the daemon restarts.
 
 // CmdKind says which command a Command is.
 type CmdKind uint8
@@ -110,8 +113,8 @@ type Command struct {
 	KeepsSize     bool   // For resize: only move the meta data. A peer that has asked goes on waiting.
 	InUse         bool   // With Asked: the backing device has more room, but the block device is in use and cannot grow.
 	KeepsData     bool   // For resize: no disk zeroes its new room. For CmdLimitRoom: md.Superblock.HasSpareRoom.
-	Zeroes        bool   // For resize: all disks zero their new room; see ResizeLater. For CmdLimitRoom: the added room is zero.
-	IsZeroing     bool   // For resize: our disk has not finished that yet.
+	Zeroes        bool   // For resize: all disks zero their new space; see ResizeLater. For CmdLimitRoom: the added space is zero.
+	IsZeroing     bool   // For resize: our disk has not finished zeroing its new space.
 	Auto          bool   // For primary: an opener of the device wants the promotion, not an administrator.
 	Undo          bool   // For secondary: undo the last promotion, which failed before anybody could open a device.
 	Block         uint32 // The logical block size of the existing block device, in bytes.
@@ -140,10 +143,10 @@ type Command struct {
 	Unstored       bool     // For CmdVoteStored: the vote could not be stored.
 	Of             VotePart // For CmdVoteStored: as in the StoreVote.
 
-	Openers   Openers // For CmdOpeners.
-	Users     Users
-	Staleness Staleness
-	Failed    int // For CmdAdmit: how many requests the core has failed. The core sets it before it replies.
+	Openers   Openers   // For CmdOpeners.
+	Users     Users     // For CmdUsers.
+	Staleness Staleness // For CmdUsers with UsersInherited.
+	Failed    int       // For CmdAdmit: how many requests the core has failed. The core sets it before it replies.
 }
 
 // dds returns the flags of a resize as P_SIZES carries them.

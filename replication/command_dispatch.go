@@ -147,9 +147,10 @@ func (c *Core) onPeerCommand(d *Device, cmd *Command) {
 	}
 }
 
-// netOpts changes the net options of a connection. A connected peer is told by P_PROTOCOL_UPDATE and
-// P_SYNC_PARAM89. While its verify-alg differs, it gets the second packet only for a new algorithm. Otherwise two
-// nodes that change other options at once would swap their algorithms, and each would take them for equal.
+// netOpts changes the net options of a connection. A connected peer is told by P_PROTOCOL_UPDATE and P_SYNC_PARAM89,
+// and adopts the algorithms in the second packet. While the two nodes have different values of verify-alg, that packet
+// is sent only if the command changes an algorithm. Two nodes that change other options at the same time would
+// otherwise swap their algorithms, and each would believe that both now have the same one.
 func (c *Core) netOpts(cmd *Command) {
 	n := c.connOf(cmd.Peer)
 	if n == nil {
@@ -169,6 +170,7 @@ func (c *Core) netOpts(cmd *Command) {
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
 
+// connect carries out CmdConnect: a StandAlone connection begins to try to reach its peer.
 func (c *Core) connect(cmd *Command) {
 	n := c.connOf(cmd.Peer)
 	switch {
@@ -206,6 +208,7 @@ func (c *Core) resumeIO(cmd *Command) {
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
 
+// diskOpts changes the disk options. Those of the activity log take effect only when changeLog has replaced the log.
 func (d *Device) diskOpts(cmd *Command) {
 	inUse := d.conf.logOptions()
 	d.conf = *cmd.Disk

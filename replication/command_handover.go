@@ -8,7 +8,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file prepares a planned replacement of the engine.
+// This file prepares a planned replacement of the engine, which is the part of the daemon that runs this core and does
+// its I/O. That happens when the daemon is restarted or upgraded while applications keep their block devices open. The
+// first part runs on the node that is restarted, and the second on its peers.
 
 // handOver prepares the core to end while its block devices stay in use, because another core will take them over. New
 // requests wait in the admission queue, and ublk delivers them again to the next core. Requests in flight are finished,

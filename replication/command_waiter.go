@@ -2,7 +2,9 @@ package replication
 
 import "slices"
 
-// This file lets a command wait for a condition, and has the common conditions.
+// This file lets a command wait for a condition, and has the common conditions. The core has no goroutines, so a long
+// operation is a chain of callbacks. Each waiting callback is a waiter, whose condition Ready checks again whenever
+// Core.mayProceed is set.
 
 // when calls then as soon as ready returns true, either at once or after a later event.
 func (c *Core) when(ready func() bool, then func()) { c.whenOrAt(0, ready, then) }
@@ -31,7 +33,7 @@ func (n *Connection) afterInSession(delay int64, then func()) {
 	})
 }
 
-// soon is like whenOrAt, but never calls then before it returns.
+// soon is like whenOrAt, but never calls then from within this call, even if the condition holds already.
 func (c *Core) soon(until int64, ready func() bool, then func()) {
 	c.waiters = append(c.waiters, waiter{ready, then, until})
 	c.mayProceed = true

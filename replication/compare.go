@@ -14,8 +14,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file runs the comparisons of replicas that the shell asks for, for a scrub or a repair. Package compare says
-// what a comparison guarantees, and compare_peer.go answers those of a peer.
+// This file runs the comparisons of replicas that the shell, the code that does the core's I/O, asks for with
+// CmdCompare. A comparison reads the same range on every good (UpToDate) disk at the same point in the order of writes.
+// A scrub uses it to find differences. A repair also passes the copies that it expects, and if they are still there the
+// comparison writes a replacement to all disks. Package compare says what a comparison guarantees, and compare_peer.go
+// answers those of a peer.
 //
 //	lock the range, wait for our earlier writes
 //	read our disk       P_COMPARE ->          wait for earlier writes, read
@@ -43,17 +46,17 @@ type comparisons struct {
 // done its read.
 type comparison struct {
 	compare.Request
-	d        *Device
-	cmd      uint64
+	d        *Device // The volume.
+	cmd      uint64  // The ID of the command to answer.
 	serial   uint32
 	replicas replicaSet
 	until    int64 // After this time the comparison is dropped if a write waits for its range.
 
 	isLocked, hasAsked, isAnswered bool
-	iv                             int32
-	awaited                        nodes.Set // The disks that have yet to answer.
-	copies                         []compare.Copy
-	buf                            BufID
+	iv                             int32          // The handle of the locked range in Device.active.
+	awaited                        nodes.Set      // The disks that have yet to answer.
+	copies                         []compare.Copy // The answers so far, sorted by node-id.
+	buf                            BufID          // The data that a comparison of the kind Data has fetched.
 }
 
 // replicaSet is the roles and disks of a volume. A comparison is dropped if they change while it runs.
@@ -152,6 +155,8 @@ func (c *Core) advanceComparisons() {
 	})
 }
 
+// advance takes the comparison's next step, if it can: it asks the disks once the earlier writes to the range have
+// ended, and answers the command when all disks have answered.
 func (l *comparison) advance() {
 	d, c := l.d, l.d.c
 	if c.now < l.until {
@@ -172,6 +177,7 @@ func (l *comparison) advance() {
 	}
 }
 
+// keepsWriteWaiting reports whether an application's write to the locked range is in the admission queue.
 func (l *comparison) keepsWriteWaiting() bool {
 	s, reqs := l.span(), l.d.c.reqs.reqs
 	for i := l.d.admission.head; i >= 0 && l.isLocked; i = reqs[i].link {
@@ -368,6 +374,7 @@ func (l *comparison) foundFor(node uint8) (others nodes.Set) {
 	return others
 }
 
+// differs reports whether the disks that could read the range have different data.
 func (l *comparison) differs() bool {
 	readable := slices.DeleteFunc(slices.Clone(l.copies), func(c compare.Copy) bool { return c.IsUnreadable })
 	return slices.ContainsFunc(readable, func(c compare.Copy) bool { return c.Digest != readable[0].Digest })

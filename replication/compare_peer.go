@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the packets of a comparison: it answers a peer's P_COMPARE, and handles the replies to ours.
+// This file has the packets of a comparison, which reads the same range on every UpToDate disk for a scrub or a repair
+// (compare.go). It answers a peer's P_COMPARE, and handles the replies to ours.
 
 // compareFlags are the flags of a P_COMPARE. Their lowest byte is the comparison's Kind. A release that stores no
 // checksums ignores compareAsIs and compareBackfills. It never gets the kind Forget, because it never reports a missing

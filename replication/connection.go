@@ -8,7 +8,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file defines Connection, the state of the link to one peer, and its small helpers.
+// This file defines Connection, the state of the link to one peer, and its small helpers. A connection has two TCP
+// streams, one for data and one for control packets such as acks. It exists for as long as the peer is configured, and
+// each time the streams come up a new session begins. An epoch is the writes between two barriers, which the receiver
+// reports as stable together.
 
 // Connection is the connection to one peer. Mirrors struct drbd_connection.
 type Connection struct {
@@ -21,22 +24,22 @@ type Connection struct {
 	want              state.Conn  // The state to go to once the streams are closed: StandAlone or Connecting.
 	wantCause         state.Cause // With wantWhy, the reason for going to StandAlone.
 	wantWhy           string
-	role              state.Role // The peer's role.
-	frozen            bool       // I/O waits until the peer is back or has been fenced.
-	announcedRole     state.Role // The role that we told the peer when we connected. The peer's handshake uses it.
-	version           uint32
-	features          uint32
+	role              state.Role    // The peer's role.
+	frozen            bool          // I/O waits until the peer is back or has been fenced.
+	announcedRole     state.Role    // The role that we told the peer when we connected. The peer's handshake uses it.
+	version           uint32        // The protocol level that the two nodes have agreed on.
+	features          uint32        // The feature flags that they have agreed on.
 	release           release.Level // The level of the peer's release, or 0 if the peer is DRBD.
-	resolve           bool          // This end has RESOLVE_CONFLICTS.
+	resolve           bool          // This end has DRBD's flag RESOLVE_CONFLICTS, which exactly one end has, and so breaks ties.
 	running           bool          // The shell is working on the connection: from ConnStart until EvConnDown.
 	wasOnlyConnection bool          // This was the only connection when it was started.
 
 	// session is the session of the present connection, or of the last one. Work that must end with a connection keeps
 	// a pointer to its session, and checks whether that has ended.
 	session *session.Session
-	hangs   peerHangs
+	hangs   peerHangs // The backoff for a peer whose disk keeps hanging.
 
-	link    link9
+	link    link9 // The state that only DRBD 9's dialect has.
 	consent consent
 
 	// in has the epochs that we receive. Their numbering outlasts a session, so that a late flush cannot count for an epoch
@@ -61,10 +64,10 @@ type Connection struct {
 	metSinceFence bool            // A volume has been connected since that handler began.
 	fenceThen     []func(ok bool) // The callers that wait for that handler.
 
-	got          gotWrites
-	dagtagAtLoss uint64 // Our dagtag when the connection last ended.
+	got          gotWrites // The peer's writes that wait for its P_PEER_ACK.
+	dagtagAtLoss uint64    // Our dagtag when the connection last ended.
 
-	held     int // How many handlers before a resync hold the connection back.
+	held     int // How many before-resync handlers are running. The data stream is not read meanwhile.
 	chunks   int // How many packets of a bitmap are in flight.
 	orphans  int // How many peer requests of an ended connection are not done yet.
 	requests int // How many peer requests the connection has.

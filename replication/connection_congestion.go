@@ -100,8 +100,8 @@ func (p *PeerDevice) wentAhead() {
 	}
 }
 
-// newGeneration9 begins a new generation when we start to keep writes from the peer. Otherwise the equal generations
-// would look equal data at the next handshake.
+// newGeneration9 begins a new generation in a pair of DRBD 9's dialect, when we start to keep writes from the peer. The
+// next handshake would otherwise take the equal generations for equal data.
 func (p *PeerDevice) newGeneration9() {
 	if own := p.gen(); p.conn.comparesAllGenerations() && !p.dev.c.isCluster() && p.dev.gens.HasOurs(&own) {
 		p.dev.newCurrentFor(p.dev.lacking()|nodes.Of(int(p.conn.peer)), p.dev.c.random(), p.dev.tellUUIDs)

@@ -11,7 +11,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the packets that only DRBD 8.4's dialect has.
+// This file has the packets that only DRBD 8.4's dialect has, which a connection speaks below protocol level 118. Such
+// a resource has just two nodes, and no two-phase commit.
 
 // This part has the handshake, and the sync UUID with which a resync begins.
 
@@ -63,6 +64,7 @@ func (c *Core) onSyncUUID(n *Connection, p *PeerDevice, ev *Event) error {
 // This part has the requests for state changes. A node asks its only peer, with P_STATE_CHG_REQ about a volume
 // and with P_CONN_ST_CHG_REQ about the connection.
 
+// ask84 sends our request for a state change to the peer.
 func (a *agreement) ask84() {
 	mask, value := a.w.Words84()
 	if a.p != nil {

@@ -13,9 +13,12 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the state that is special to DRBD 9's dialect, and the packets that only this dialect has or
-// that have another meaning in it. A connection speaks it from protocol level 118 on. Packets that both
-// dialects have in common go through receiver.go.
+// This file has the state that is special to DRBD 9's dialect, and the packets that only this dialect has or that have
+// another meaning in it. A connection speaks it from protocol level 118 on. Packets that both dialects have in common
+// go through receiver.go.
+//
+// In this dialect the nodes agree on each state change, and on each new connection, in a two-phase commit that is
+// called a transaction (state_transaction.go). A dagtag is the position of a write in the stream of a node's writes.
 
 // cluster9 is the state that a resource keeps for DRBD 9's dialect.
 type cluster9 struct {
@@ -118,6 +121,7 @@ func (c *Core) neighbour() *Connection {
 	return nil
 }
 
+// handlers9 has the handlers that take precedence over those of receiver.go in DRBD 9's dialect.
 var handlers9 = [0x60]packetHandler{
 	wire.PState:         (*Core).onState9,
 	wire.PUUIDs110:      (*Core).onUUIDs110,
@@ -222,7 +226,8 @@ func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 	return p.stateArrived(w)
 }
 
-// onPairState9 takes the P_STATE of the other node of a pair. The word is in 8.4's numbers.
+// onPairState9 takes the P_STATE of the other node of a pair. The caller has converted the disk states in w to DRBD
+// 8.4's numbering, which the core uses for the state words of both dialects.
 func (p *PeerDevice) onPairState9(w wire.StateWord) error {
 	c, n := p.dev.c, p.conn
 	raw, _ := state.DiskFrom84(w.Disk())

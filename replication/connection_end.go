@@ -7,7 +7,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file ends a connection, on command or because it broke, and decides whether to connect again.
+// This file ends a connection, on command or because it broke, and decides whether to connect again. The core never
+// closes a socket itself: it asks the shell, the code that does its I/O, and cleans up in onConnDown when both streams
+// are closed. After fail and connectAnew the connection is tried again. After giveUp and leave it stays StandAlone
+// until an administrator connects it.
 
 // disconnect ends a connection on command. It asks the peer first, unless the command is forced or the peer
 // is not connected. Mirrors conn_try_disconnect.
@@ -171,9 +174,10 @@ func (c *Core) onConnDown(ev *Event) {
 // replacedPause is how long a replaced Primary begins no connection after a handshake has failed, in ns.
 const replacedPause = 5e9
 
-// pauseAsReplacedPrimary keeps us from connecting to any peer for a while, or until we are demoted. Each handshake is a
-// transaction of the whole cluster, and ours fail as long as we are Primary. Without a pause they could keep the other
-// nodes from being promoted or demoted (rule KeepConnecting).
+// pauseAsReplacedPrimary keeps us from connecting to any peer for a while, or until we are demoted. We are a Primary
+// that the other nodes have replaced by promoting one of theirs. Each handshake is a transaction of the whole cluster,
+// and ours fail as long as we are Primary. Without a pause they could keep the other nodes from being promoted or
+// demoted (rule KeepConnecting).
 func (c *Core) pauseAsReplacedPrimary() {
 	c.connectPauses++
 	c.whenOrAt(c.now+replacedPause, func() bool { return !c.isReplaced() }, func() {
@@ -199,9 +203,9 @@ func (n *Connection) storeStateAfterLoss(d *Device) {
 	d.store.Sync(n.holdReconnect())
 }
 
-// flushReceived makes the last writes of a lost peer stable before we connect to it again. The peer no longer waits
-// for their barrier acks, so its next flush would not reach them. And by DRBD 9's rules we become the resync
-// source of a Primary that has crashed, and that node then forgets its activity log.
+// flushReceived makes the last writes of a lost peer stable before we connect to it again. There are two reasons. The
+// peer no longer waits for their barrier acks, so its next flush would not cover them. And if the peer has crashed as
+// Primary, DRBD 9's rules make us its resync source, after which its activity log no longer covers those writes.
 func (n *Connection) flushReceived() {
 	if n.in.idle() {
 		return

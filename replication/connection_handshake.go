@@ -11,7 +11,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file starts a connection, and runs the sync handshake that compares the generations of two disks.
+// This file starts a connection whose two streams have come up, and runs the sync handshake. As in DRBD, that handshake
+// compares the data generations (UUIDs) of two disks, and finds that they are equal, that one must resync the other, or
+// that there is a split brain. Both nodes run it on the same input, and must reach the same result without asking each
+// other. Package uuid has its rules, and connection_handshake9.go what DRBD 9's dialect adds. The exposed generation is
+// the one that a Primary's applications see.
 
 // onConnUp begins the exchange of parameters and states, once both streams are up and the features and the
 // authentication are done. Mirrors the end of conn_connect.
@@ -72,10 +76,10 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 	}
 }
 
-// peerHasExposedData reports whether a peer has the data that we, without a disk, show to applications. It has if its
-// generation is the exposed one, or began from the exposed one and has only our own writes. The peer begins such a
-// generation when it hears that our disk is gone, and we may have missed the announcement. If a kernel's new generation
-// has writes, we cannot tell it from one that the kernel began for writes of its own.
+// peerHasExposedData reports whether a peer has the data that we, without a disk, show to applications. That is so if
+// the peer's generation is the exposed one, or directly follows it and has only our own writes. The peer begins such a
+// generation when it hears that our disk is gone, and we may have missed the announcement. An urbd peer chooses a UUID
+// that we recognise. A kernel does not, so its new generation is accepted only if it has no dirty bits.
 func (d *Device) peerHasExposedData(said *uuid.Announced) bool {
 	if d.gens.HasWrittenAloneIn(d.gens.Exposed()) {
 		return said.Flags&uuid.FlagInconsistent != 0 // The peer lacks a write, whatever generation it has.
@@ -103,8 +107,9 @@ func (c *Core) skipInitialSync(p *PeerDevice) {
 	p.sendState() // The peer may have got a state with our Inconsistent disk in the meantime.
 }
 
-// handshake compares the generations and acts on the outcome, except for the state change, which is left to
-// the caller. ok is false if the connection or the attach is given up.
+// handshake compares the generations and acts on the outcome, except for the state change, which is left to the caller.
+// w is the peer's P_STATE. real is the peer's disk state, with Negotiating replaced by the state that the disk will
+// get. ok is false if the connection or the attach is given up.
 func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Role) (out uuid.Outcome, ok bool) {
 	d, n, c := p.dev, p.conn, p.dev.c
 	in := p.handshakeInput(real, role)
@@ -136,8 +141,8 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 		d.store.GenerationsChanged()
 	}
 	if out.OverChanges && out.Solved == uuid.SolvedNot && (out.Action == uuid.BecomeSource || out.Action == uuid.BecomeTarget) {
-		// DRBD would go on, and lose what the target wrote alone after it had missed the end of a resync.
-		// Both of our nodes see this case, and treat it as a split brain.
+		// The target has changes of its own, which it wrote alone after it had missed the end of a resync. DRBD would
+		// overwrite them. Two urbd nodes both recognise this case, and treat it as a split brain.
 		disconnectAsSplitBrain(&out)
 	}
 	if out.Action != uuid.Disconnect && !p.peerConcludes(&in, out.Result) {

@@ -11,9 +11,14 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the connect transaction, which is used from protocol level 118 on. When it is prepared, both
-// nodes send their sizes, generations and states. Each then votes on whether their data can be connected, and
-// they begin to replicate at the commit.
+// This file has the connect transaction, which is used from protocol level 118 on. When it is prepared, both nodes send
+// their sizes, generations and states. Each then votes on whether their data can be connected, and they begin to
+// replicate at the commit.
+//
+// A transaction is a two-phase commit of all connected nodes (state_transaction.go). What a node sends about its
+// volumes is called its introduction. A vote of No ends the connection for good, so a conflict that may pass breaks the
+// connection instead, and it is tried again. A Primary is replaced if the record, the value by which the nodes agree on
+// their Primary, names a node that was promoted later.
 
 // connect9 continues with a connection whose streams are up. The node with the lower node-id begins the
 // transaction.
@@ -144,9 +149,10 @@ func (p *PeerDevice) hasLeftAnnouncedGeneration() bool {
 // node then counts as suspended in the sense of on-suspended-primary-outdated.
 func (c *Core) waitsAsPrimary() bool { return c.susp&(SuspQuorum|SuspNoData) != 0 || c.resuming }
 
-// waitsForDemotion handles a Primary that meets another Primary, or newer data. If the options say so, it
-// breaks the connection so that it is tried again instead of being given up, and returns true. conflict is the
-// zero value if the handshake has found none.
+// waitsForDemotion handles a Primary that meets another Primary, or newer data. If that Primary is going to be demoted,
+// by on-suspended-primary-outdated or because the record has replaced it, or if rr-conflict asks for a retry, the
+// connection must not be given up. The function then breaks it, so that it is tried again, and returns true. conflict
+// is the zero value if the handshake has found none.
 func (n *Connection) waitsForDemotion(conflict objection) bool {
 	c, meetsRival, meetsNewerData := n.c, false, false
 	n.eachCommonVolume(func(p *PeerDevice) {
@@ -265,6 +271,8 @@ func (n *Connection) joined() {
 			n.endForSizeMismatch(m)
 			return
 		}
+		// We announced no dirty bits in the same generation, so the peer takes the disks for equal. But bits have been
+		// set since.
 		if said := p.exchange().peerUUIDs; n.comparesDirtyBits() && !(c.isCluster() && n.sendsReports()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&
 			p.sent.DirtyBits == 0 && p.exchange().sentUUIDs.Flags&uuid9.BitsUnreported == 0 && p.weight() > 0 && !p.syncsGrowthInPlace() {
 			n.connectAnew("blocks were written since the peer heard that none differ: connecting anew")

@@ -7,8 +7,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file sends the pings of a connection, and drops a peer whose time is up, as DRBD's ack receiver does. Package
-// session decides when.
+// This file sends the pings of a connection, and drops a peer that does not answer in time, as DRBD's ack receiver
+// does. Package session decides when. With quorum and default timeouts, a silent peer that is needed is pinged and
+// dropped sooner than in DRBD, which is called early failure detection. Other code also uses the round trip of a ping
+// to make sure that the peer's earlier packets on the control stream have arrived.
 
 func (c *Core) onPing(n *Connection, _ *PeerDevice, _ *Event) error {
 	n.session.Pinged()
@@ -19,10 +21,10 @@ func (c *Core) onPing(n *Connection, _ *PeerDevice, _ *Event) error {
 	return nil
 }
 
-// pingSilentPrimaries runs on a node that only votes, when a server has pinged it. It pings the other Primaries that
-// have been silent. Such a node does not monitor a Primary by itself, because it needs to drop the Primary only when a
-// server has. That server pings all its peers one ping-timeout earlier (reviewDeadline), so the Primary's answer is
-// overdue here by the time of the server's transaction.
+// pingSilentPrimaries runs on a witness, a node that only votes, when one of the servers has pinged it. It pings the
+// other Primaries that have been silent. A witness does not monitor a Primary by itself, because it needs to drop the
+// Primary only when a server has done so. That server pings all its peers one ping-timeout before it drops one
+// (reviewDeadline). So the Primary's answer is overdue here too by the time the server begins its next transaction.
 func (c *Core) pingSilentPrimaries(caller *Connection) {
 	for _, n := range c.connections() {
 		if n != nil && n != caller && n.role == state.Primary && n.usable() && n.detectsFailureEarly() && n.session.IsSuspect(c.now) {
@@ -61,7 +63,7 @@ func (n *Connection) ping() {
 	}
 }
 
-// checkAlive is ping for a peer that a transaction or a promotion waits for.
+// checkAlive is like ping, with a shorter deadline. It is for a peer that a transaction or a promotion waits for.
 func (n *Connection) checkAlive() {
 	n.session.ShortenDeadline()
 	n.ping()

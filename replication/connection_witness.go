@@ -12,9 +12,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file filters the packets of a witness (NetConf.Witness), which is a tie-breaker on a machine that the servers do
-// not trust. It passes what a diskless Secondary needs in order to vote, and nothing else. There is no other filter
-// between a witness and the core.
+// This file filters the packets of a witness (NetConf.Witness), which is a tie-breaker on a machine that the other
+// nodes, here called servers, do not trust. The filter passes what a diskless Secondary needs in order to vote, and
+// nothing else. There is no other filter between a witness and the core. The votes are on the record, the value by
+// which the nodes agree on their Primary (record_step.go). A term is a round of that agreement, and a lease is a
+// voter's promise to elect no other Primary for a second.
 //
 // A compromised witness can still lie with its vote. While the servers are connected to each other, they do not need
 // that vote, and ignore any report in which the witness knows more than they do. While they are apart, nobody can check
@@ -121,7 +123,8 @@ func (c *Core) possiblePrimaries() nodes.Set {
 	return set
 }
 
-// lastTermOfWitness leaves half of all terms to the servers. Honest nodes would need 17 billion elections to get there.
+// lastTermOfWitness is the limit on the terms that a witness may report, so that it cannot use up all terms. Honest
+// nodes would need 17 billion elections to get there.
 const lastTermOfWitness record.Term = 1 << 63
 
 // takeWitnessVoteReport checks and stores the latest vote report of a witness. The witness gets no term, so it neither
@@ -140,9 +143,10 @@ func (p *PeerDevice) takeWitnessVoteReport(r record.Report) error {
 	return nil
 }
 
-// hearHeldVoteReport passes the witness's vote report to the record's rules. It holds the report back if that has
-// something new which the connected servers would have to know themselves. To the rules such a report is merely late,
-// and the witness is absent until then. An honest witness is ahead only while a server's own report is in flight.
+// hearHeldVoteReport passes the witness's vote report to the record's rules. It holds the report back if the report has
+// news that the connected servers would know themselves if it were true. To the rules such a report is merely late, and
+// the witness counts as absent meanwhile. An honest witness is ahead of the servers only while a server's own report is
+// in flight.
 func (p *PeerDevice) hearHeldVoteReport() {
 	d, r := p.dev, &p.exchange().voteReports
 	switch {

@@ -10,7 +10,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file adds and removes volumes and peers.
+// This file adds and removes the volumes and peers of a resource. Each combination of a volume and a peer has a
+// PeerDevice, which is created and removed here too. device_new.go tells the connected peers of such a change.
 
 func (c *Core) newVolume(cmd *Command) {
 	if cmd.Vol < 0 || cmd.Vol > maxVolume || c.device(uint16(cmd.Vol)) != nil {
@@ -152,6 +153,8 @@ func newConnection(c *Core, idx ConnIndex, peer uint8, net NetConf) *Connection 
 	return n
 }
 
+// addPeer creates the volume's PeerDevice for a connection. If a disk is attached, the peer also gets its bitmap slot
+// and the bitmap UUID that the superblock has for it.
 func (d *Device) addPeer(n *Connection) {
 	p := &PeerDevice{dev: d, conn: n, conf: DefaultPeerDeviceConf(), slot: -1, repl: state.Off, disk: state.DUnknown}
 	p.rs, p.ov = transfer.NoResync(), transfer.NoVerify()
@@ -175,6 +178,8 @@ func (d *Device) addPeer(n *Connection) {
 	}
 }
 
+// delPeer removes a StandAlone connection. The writes in the transfer log that still wait for that peer are given up
+// for it, which marks them out of sync.
 func (c *Core) delPeer(cmd *Command) {
 	n := c.connOf(cmd.Peer)
 	if n == nil || n.state != state.StandAlone || n.running || n.orphans > 0 {

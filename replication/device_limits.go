@@ -11,9 +11,9 @@ import (
 // This file computes the queue limits of the block device that applications see, as
 // drbd_reconsider_queue_parameters does.
 
-// shownLimits returns the limits that our disk and all peers can meet. For a peer that we have never heard
-// from, it assumes the least that a peer of protocol level 100 supports, because the limits of a device in
-// use cannot change when that peer joins.
+// shownLimits returns the limits of the block device, which our disk and all peers must be able to meet. For a peer
+// that we have never heard from, it assumes the least that a peer of protocol level 100 supports, because the limits of
+// a device in use cannot change when that peer joins.
 func (d *Device) shownLimits() QueueLimits {
 	l := d.limits
 	attached := d.disk >= state.Negotiating
@@ -104,6 +104,7 @@ func (n *Connection) takes(r *Request) (why string, ok bool) {
 	return fmt.Sprintf("The peer takes at most %d bytes of zeroes or discards at once, our device is in use with %d", limit, r.bytes), false
 }
 
+// minBytes returns the smaller of two limits, where 0 means no limit.
 func minBytes(a, b uint32) uint32 {
 	if a == 0 || b != 0 && b < a {
 		return b

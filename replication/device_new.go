@@ -10,13 +10,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file handles volumes that are created or removed while a connection is up.
+// This file handles volumes that are created or removed while a connection is up. Such a volume is called late, because
+// it has missed the handshake of the connection.
 //
-// A new volume announces itself to the peer, as all volumes do when a connection is made. The peer ignores
-// the node that creates the volume first, because it has no such volume yet. When the peer creates its own
-// volume and announces it, we announce ours again. A disk that is attached before the peer has answered is
-// announced in the same way, and whatever the peer sent before it knew of the disk does not count as an
-// answer.
+// A new volume announces itself to the peer, as all volumes do when a connection is made. The peer ignores the node
+// that creates the volume first, because it has no such volume yet. When the peer creates its own volume and announces
+// it, we announce ours again. A disk that is attached before the peer has answered is announced in the same way, and
+// whatever the peer sent before it knew of the disk does not count as an answer.
 
 // reportNew announces a new volume to the connected peers. Mirrors the end of drbd_create_device.
 func (d *Device) reportNew() {
@@ -40,8 +40,9 @@ func (d *Device) awaitsFirstAnswer() bool {
 // asksForPeersData reports whether a Primary is still finding out which data its peers have of a new volume.
 //
 // The attach of a disk with data waits for that, so that a Primary serves no disk which it has not compared with those
-// of its connected peers. Without a record that would be a stale read, and then a split brain. Under a record rule
-// CurrentData forbids both, and the wait only keeps up the connections that the other volumes need.
+// of its connected peers. Without a record (record_step.go) such a disk could cause a stale read, and then a split
+// brain. A record lets a Primary use only current data (rule CurrentData), so there the wait only keeps up the
+// connections that the other volumes need.
 func (d *Device) asksForPeersData() bool {
 	return d.awaitsFirstAnswer() || d.c.now < d.answersDue && d.cluster.awaitsFollowers
 }
@@ -175,10 +176,10 @@ func (c *Core) whenGone(vol int, then func()) {
 	}, then)
 }
 
-// A volume is added and removed on one node after the other. Meanwhile it may lack quorum or data, which
-// would stop the I/O of all volumes. So a Primary sets such a volume aside: that volume serves no
-// request, and the others go on. No request waits for its answer when a volume is set aside, so none
-// is ever answered without quorum.
+// This part sets volumes aside. A volume is added and removed on one node after the other. Meanwhile it may lack quorum
+// or data, which would stop the I/O of all volumes. So a Primary sets such a volume aside: that volume serves no
+// request, and the others go on. A volume is set aside only while it has no unanswered request, so no request is ever
+// answered without quorum.
 
 // reviewAside decides whether the volume is set aside. It runs when the volume's votes have been counted, and hadQuorum
 // is the previous result of that count.

@@ -8,14 +8,17 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the activity log's part in a write: which extents the write needs, when it waits for a
-// transaction, and how the log is replaced while no write uses it. The store writes the transactions to
-// the disk.
+// This file has the activity log's part in a write: which extents the write needs, when it waits for a transaction, and
+// how the log is replaced while no write uses it. As in DRBD, the log (AL) lists on disk the 4 MiB extents that may
+// have writes in flight, so that only those are resynced after a crash. A write to a hot extent, one that is in the
+// log, starts at once. A write to a cold one waits for the transaction that adds it. The volume's store (package store)
+// writes the transactions to the disk.
 
 // hasLog reports whether writes go to a local disk. Its meta data must then account for them after a crash,
 // by the activity log or, under al-updates no, by a full resync.
 func (d *Device) hasLog() bool { return d.store.IsOpen() && d.disk >= state.Inconsistent }
 
+// needsAL reports whether a write has to have its extents in the activity log before it starts.
 func (d *Device) needsAL() bool { return d.hasLog() && d.conf.ALUpdates }
 
 // awaitsLogFlags reports whether a write under al-updates no has to wait because the superblock on disk does
@@ -203,7 +206,8 @@ func (d *Device) markUnloggedWrites() {
 // the two.
 
 // AutomaticALExtents is the value of DiskConf.ALGrowsTo where al-extents is not set. It is the most extents that an
-// on-disk activity log of the usual 32 KiB can hold. These 25.1 GiB take a resync 51 seconds at 500 MiB/s.
+// on-disk activity log of the usual 32 KiB can hold. They cover 25.1 GiB, which a resync at 500 MiB/s copies in 51
+// seconds.
 const AutomaticALExtents = 7 * actlog.ContextEntries
 
 // extentsOf returns how many extents a volume of that size has.

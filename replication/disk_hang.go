@@ -10,9 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file drops a disk that hangs (rule HungDisk). Each node with a record monitors its own disk, and says in its
-// status report when the disk has completed nothing for a while. Only the Primary acts on that, so two disks that hang
-// together cannot both be given up.
+// This file drops a disk that hangs, so that one sick disk cannot stop the volume (rule HungDisk). That is done only in
+// a volume with a record, the value by which the nodes agree on their Primary. Each node monitors its own disk, and
+// says in its status report when the disk has completed nothing for a while. Only the Primary acts on that, so two
+// disks that hang together cannot both be given up. A comparison is a read for a scrub or a repair (compare.go).
 //
 // The invariant: a disk is dropped after hangTimeout only if something has waited for it all that time, and it has done
 // no part of any work. Nothing waits for the read of a comparison, which may be busy with a bad sector.
@@ -120,7 +121,7 @@ func (d *Device) hasWorkingDisk() bool {
 	return d.disk == state.UpToDate && (w.since == 0 || w.completions != w.seen || d.c.now < w.since+workingPause)
 }
 
-// hasWorkingDisk reports the same of the peer's disk.
+// hasWorkingDisk reports whether the peer's disk is UpToDate and keeps up with our requests.
 func (p *PeerDevice) hasWorkingDisk() bool {
 	n := p.conn
 	return p.isGoodCopy() && !p.leaving && !p.saysDiskHangs() && !p.lags() && (n.ackWaiters == 0 || n.c.now < n.session.WaitingSince()+workingPause)
@@ -177,6 +178,7 @@ type peerHangs struct {
 	backoffUntil int64 // Until then we do not connect to it, or 0.
 }
 
+// add notes a hang. The first one causes no backoff, and each further one doubles it.
 func (h *peerHangs) add(now int64) {
 	if now > h.lastAt+hangsExpire {
 		h.nextBackoff = 0

@@ -11,6 +11,8 @@ import (
 // (rule DiskRollback). That disk was restored without its machine, and is called suspect. It may be the only disk that
 // was restored, and then lacks writes that the others have. Or an administrator has rolled back all disks, and wants
 // the old data. Only the other disks show which is the case, so the disk is not used before it has met them.
+// disk_rollback.go explains the AL sequence number, which counts the transactions of the activity log, and its
+// high-water marks.
 
 // ownDiskVerdict is the result of checking our own disk against its stored high-water mark at the attach.
 type ownDiskVerdict uint8

@@ -7,12 +7,19 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides when a new data generation begins, and holds back the requests that have to wait for it.
+// This file decides when a new data generation begins, and holds back the requests that have to wait for it. A
+// generation is a version of a volume's data, named by DRBD's current UUID. A node begins one before it answers a write
+// that a peer with the present generation does not get, so that the next handshake shows which disk is newer. The old
+// UUID stays as the bitmap UUID toward that peer, and names the generation from which the dirty bits count.
+//
+// Most of this file is for a pair, which is two nodes under DRBD's rules. A cluster uses generation_due.go and
+// generation_begin.go. Device.gens holds the UUIDs.
 
 // newCurrentUUID begins a generation of our own, because from now on we have data that some node lacks. A
 // write that only we have is not completed before the new UUID is stable. Mirrors drbd_uuid_new_current.
 func (d *Device) newCurrentUUID(then func()) { d.newCurrent(d.c.random(), then) }
 
+// newCurrent is like newCurrentUUID, with next as the new UUID.
 func (d *Device) newCurrent(next uint64, then func()) { d.newCurrentFor(d.lacking(), next, then) }
 
 // newCurrentFor begins the generation next, which the nodes in lacking do not get. then, if not nil, is
@@ -73,9 +80,9 @@ func (d *Device) forgetAcks() {
 	})
 }
 
-// beginPostponedGeneration begins the generation of a pair that was postponed while I/O is suspended. It cannot wait
-// for the resume if a write that was in flight at the suspension is answered meanwhile, because a peer that returns
-// before the resume must not look equal.
+// beginPostponedGeneration begins the generation of a pair that was postponed while I/O is suspended. That becomes
+// necessary when a write that was in flight at the suspension is answered without the peer. The peer may return before
+// I/O is resumed, and its disk must not look equal to ours then.
 func (d *Device) beginPostponedGeneration() {
 	if d.gens.IsDue() && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
 		d.newCurrentUUID(d.tellUUIDs)
@@ -185,9 +192,9 @@ func (d *Device) uuidAfterOwnLostDisk() uint64 {
 	return d.c.random()
 }
 
-// promotedAlone is called after our promotion in a pair. It gives us another current UUID if we had begun a generation
-// for a Primary that lost its disk, and now go on without that node. That Primary must not mistake our new writes for
-// its own.
+// promotedAlone is called after our promotion in a pair. When the peer was a Primary that lost its disk, we have begun
+// a generation with a UUID that the peer recognises as holding only its own writes. If we now go on without that peer,
+// this function gives us another current UUID, so that the peer does not mistake our new writes for its own.
 func (d *Device) promotedAlone() {
 	for _, p := range d.peerDevices() {
 		if p != nil {
@@ -203,9 +210,9 @@ func (d *Device) promotedAlone() {
 	d.syncHeld(func(bool) { d.tellUUIDs() })
 }
 
-// discardFlag returns the flag discard-my-data if our disk's changes do not count, whatever its meta data say.
-// That is so if applications see a peer's data, and that peer had all of the disk's data when we gave the
-// disk up. Only an administrator may discard the data of any other disk.
+// discardFlag returns the flag discard-my-data if the changes on the disk that we attach do not count, whatever its
+// meta data say. That is so if applications see a peer's data, and that peer had all of the disk's data when we gave
+// the disk up. Only an administrator may discard the data of any other disk.
 //
 // The flag lets the receiver's data win even if they are older than ours. So only a peer that has the data which
 // applications see gets it.

@@ -14,6 +14,12 @@ import (
 // This file begins the generations of a cluster (rule NewGeneration). Before a Primary answers a write that some node
 // does not get, it begins a new generation, and waits until all followers have that generation on disk.
 // generation.Tracker.NextStep decides each step.
+//
+// A generation is a version of the volume's data, and a follower is a disk that has the Primary's data and gets its
+// writes. The Primary first asks all peers whether they are still there, and draws the new UUID. It then has the
+// followers store the generation. If its quorum rests on other nodes too, it finally waits until those have heard of
+// the generation, and so are current voters (quorum_current_voter.go). Under a record, the value by which the nodes
+// agree on their generation, the record must name the new one before any disk takes it.
 
 // beginGenerationIfDue starts a new generation if one is due, and reports whether a generation is being begun, by this
 // call or an earlier one. A new generation is due when a node that will not get the next write may have the present one.
@@ -182,8 +188,8 @@ func (d *Device) forgetAcksLeftBehind() {
 	})
 }
 
-// leftOver returns a successor of our generation that may be on some disks but has no writes, or 0 if there
-// is none.
+// leftOver returns a successor of our generation that an interrupted attempt may have left on some disks, and that has
+// no writes. It returns 0 if there is none.
 func (d *Device) leftOver() uint64 {
 	if d.unseenIsNext() {
 		return d.gens.Unseen()
@@ -231,8 +237,8 @@ func (d *Device) beginForcedGeneration() {
 // This part has a follower move on to the generation that its Primary has begun.
 
 // followLeader decides whether our disk still follows a Primary, and moves on to a generation that the Primary has
-// begun. was and is are its previous and its new status report. goesOn says whether we know of every write that it made
-// in between.
+// begun. The parameters was and is are that Primary's previous and new status reports. goesOn says whether we know of
+// every write that it made between the two.
 func (p *PeerDevice) followLeader(was, is *peerreport.Report, goesOn bool) {
 	d := p.dev
 	// With two Primaries, each one counts the writes of both in its own order, so their counts may differ.

@@ -5,8 +5,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides whether and when the Primary of a cluster needs a new generation. generation_begin.go carries that
-// out.
+// This file decides whether and when the Primary of a cluster needs a new generation, which is a new version of the
+// volume's data with a UUID of its own. One is due whenever a disk may keep the present generation without getting the
+// next write, because that disk would otherwise look up to date. generation_begin.go carries that out.
 
 // noteIfLeftOut makes a generation due if the peer's disk has our generation and does not get our writes (rule
 // NewGeneration). A third node may have given it that generation, so none of our own states need have changed.

@@ -11,8 +11,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file sends and receives the generations in DRBD 9's dialect, and converts ours to and from the table
-// that DRBD 9's rules work on.
+// This file sends and receives the generations in DRBD 9's dialect, and converts ours to and from the table that DRBD
+// 9's rules work on. A generation is a version of the volume's data, named by a UUID. A node announces its current
+// UUID, its history, and for each other node a bitmap UUID: the generation from which its dirty bits toward that node
+// count.
 
 // The generations of a volume are stored in the same way for both dialects. Device.gens has our own and those toward
 // the configured peers, and the superblock has the rest. DRBD 9's rules need all of them together, as a uuid9.Table.
@@ -242,7 +244,9 @@ func (d *Device) nameGeneration() {
 	if w.peerUUIDs == nil || d.kernelToldOver == w {
 		return
 	}
-	// The peer's bitmap UUID may date from before the last resync, unless we have just connected.
+	// We name a generation once for each loss of our disk. Over a later connection we name one again, unless the peer's
+	// bitmap UUID shows that it has begun it. That UUID can be trusted only just after a connect, because it may
+	// otherwise date from before the last resync.
 	again := d.kernelToldOver != nil
 	d.kernelToldOver = w
 	if again && w.peerUUIDs.Toward(int(d.c.cfg.NodeID)).Bitmap != 0 {

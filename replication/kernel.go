@@ -10,8 +10,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file adapts a peer that runs kernel DRBD to the rules of a cluster. Package kernelpeer decides what the kernel's
-// packets mean and what it has to be told. This file compares the generations and sends the packets.
+// This file adapts a peer that runs kernel DRBD, here called a kernel, to the rules of a cluster. Those rules need each
+// node's status report and stamp, the version of its data within a generation, and a kernel sends neither. It also
+// decides on resyncs by itself, at certain moments, and expects its peer to reach the same result. So we mirror each of
+// its decisions in peerExchange.kernel, and send it the packets that another kernel would.
+//
+// Package kernelpeer decides what the kernel's packets mean and what it has to be told. This file compares the
+// generations and sends the packets. A dagtag is the position of a write in the stream of a Primary's writes.
 
 // decideAsKernel compares the generations that both nodes have announced, as the kernel peer does, and notes
 // the direction of the resync.
@@ -350,8 +355,9 @@ func (p *PeerDevice) tellKernelTargets(r *peerReq) {
 // more block in the next resync.
 const maxReportedExtents = 16
 
-// reportRemainingExtents clears and reports the extents that are still marked after a resync from us. The caller knows that
-// the target has all data. Bits can be left because the end of a resync may overtake its last acks.
+// reportRemainingExtents clears the extents that are still marked after a resync from us, and reports them to the
+// kernel nodes. The caller knows that the target has all data. Bits can be left because the end of a resync may
+// overtake its last acks.
 func (p *PeerDevice) reportRemainingExtents() {
 	s, w := p.dev.store, p.exchange()
 	for i, at := 0, unit.Bit(0); w.resyncServed && i < maxReportedExtents && p.weight() > 0; i++ {

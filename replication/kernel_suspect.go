@@ -8,10 +8,12 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file handles dirty bits toward a kernel that has our generation and an UpToDate disk. A kernel has no stamp that
-// could show whether the two disks are equal, and assumes that they are. We call such a disk suspect if our bits may
-// stand for a real difference (PeerDevice.dirtyInSameGeneration). Those bits are kept, and their blocks are copied.
-// Under protocol C both disks have all answered writes, so either may be the source.
+// This file handles dirty bits toward a kernel, a peer that runs kernel DRBD, if it has our generation and an UpToDate
+// disk. Between urbd nodes a stamp, the version of the data within a generation, shows whether two such disks are
+// equal. A kernel has no stamp, and assumes that they are. We call its disk suspect if our bits may stand for a real
+// difference (PeerDevice.dirtyInSameGeneration). Those bits are kept, and their blocks are copied. Under protocol C
+// both disks have all answered writes, so either may be the source. The functions that begin with "trust" end a
+// suspicion without a resync.
 
 // isConsistentKernel reports whether the peer is a connected kernel whose disk is consistent.
 func (p *PeerDevice) isConsistentKernel() bool {

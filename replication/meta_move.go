@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file moves the meta data of an attached disk. The store orders the writes so that the node may crash at any of
-// them.
+// This file moves the meta data of an attached disk, as a resize does when the backing device has changed its size. The
+// volume's store (package store) orders the writes so that the node may crash at any of them.
 
 // moveMeta moves the meta data to another place, such as the end of a device that has grown, and gives the
 // volume the size that then fits. No request is in flight meanwhile. Mirrors drbd_determine_dev_size and

@@ -6,7 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file turns what a volume's store asks for into effects, and tells the store of their ends.
+// This file connects a volume's store with the shell, the code that does the core's I/O. The store (package store) owns
+// the meta data of the attached disk, and queues the writes of the superblock, the bitmap and the activity log. This
+// file turns that work into effects, and tells the store when each has ended.
 
 // startMeta starts the meta-data I/O that can start now. It runs once per Ready, so that one transaction
 // takes all the extents of a batch of writes.

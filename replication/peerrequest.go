@@ -10,7 +10,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file defines a request that is done for a peer, and the pool that such requests come from.
+// This file defines a request that is done for a peer, and the pool that such requests come from. The requests of our
+// own resyncs and verifies use the same type. receiver_io.go carries them out.
 
 // digest is the hash of a block, kept until it is compared with another one.
 type digest struct {

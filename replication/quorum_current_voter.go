@@ -24,6 +24,10 @@ import (
 // A node that is meant to have a disk also stores that knowledge (quorum_current_voter_stored.go). A tie-breaker may
 // lose it without harm. A disk that has lost its tie-breaker does not get quorum back from it, and keepsQuorumInTie
 // keeps the tie-breaker itself from using that disk.
+//
+// A generation is settled once it is stable on all disks that follow its Primary. A dead end is a generation that has
+// forked off from the line on which the cluster went on. The record, where a volume has one, is the value by which the
+// nodes agree on their generation, and it takes precedence over what a voter remembers.
 
 // currentVoter is what a volume remembers of the generations that were in use.
 type currentVoter struct {
@@ -168,9 +172,9 @@ func (d *Device) knowsOfNewer(gen uint64) bool {
 	return (d.cluster.currentVoter.IsSuperseded(gen) || d.anyMember(says)) && !d.disksDecide()
 }
 
-// overtaken reports whether we are a Primary whose data some voter knows to be old. Such a Primary has no quorum. With
-// a second Primary the result is false, because the voter may merely have heard of that Primary's new generation before
-// us.
+// overtaken reports whether we are a Primary whose data some voter knows to be old. Such a Primary has no quorum.
+// Beside a second Primary the result is false, because the voter may merely have heard of that Primary's new generation
+// before we have.
 func (d *Device) overtaken() bool {
 	cs := &d.cluster
 	if !cs.leads {

@@ -11,7 +11,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file stores the newest generation that a voter knows, while the volume has no record (rule CurrentVoters).
+// This file stores the newest generation that a voter knows, so that no quorum can use older data after a restart (rule
+// CurrentVoters; see quorum_current_voter.go). That is needed only while the volume has no record, the value by which
+// the nodes agree on their generation. The shell, the code that does the core's I/O, keeps the generation in a file.
 //
 // The invariant is that every quorum has a node which knows the generation of the last answered write. Any two quorums
 // have a node in common, but that node may have been restarted in between. It cannot rely on its disk to remember,
@@ -28,8 +30,8 @@ const generationRetry = 1e9
 // generationFile is the state of the file in which a volume stores currentVoter.Newest. A nil generation is an empty
 // file.
 type generationFile struct {
-	stable       *uuid9.Ancestry
-	writing      *uuid9.Ancestry
+	stable       *uuid9.Ancestry // What the file is known to contain.
+	writing      *uuid9.Ancestry // What the running store writes.
 	isStoring    bool
 	isBackingOff bool // The last store has failed, and generationRetry has not passed since.
 }

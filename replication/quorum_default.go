@@ -2,7 +2,8 @@ package replication
 
 import "math/bits"
 
-// This file has the quorum of a resource whose options name none.
+// This file has the quorum of a resource whose options name none. It depends on the record, the value by which the
+// nodes agree by Paxos on their Primary and their generation (record_step.go).
 //
 // Such a resource has quorum majority for as long as it has a record. A first record needs three or more nodes that are
 // all connected to each other, and all able to keep one. So the default never begins at a moment at which it would stop

@@ -9,11 +9,13 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the pair's rule, which decides on promotions and opens where no quorum does.
+// This file has the pair's rule, which keeps two nodes from being promoted apart from each other where no quorum does
+// that. It decides on promotions and opens. Despite its name it applies to each connection of any resource that counts
+// no votes.
 //
-// A node may go on without another node's disk only if it covers that disk: our disk has all of its writes, and its node
-// cannot be promoted without asking us. Of two nodes that are apart, at most one covers the other. So they cannot both be
-// promoted, and the one that can has the newest data. A node comes to cover an absent peer in these ways:
+// A node may go on without another node's disk only if it covers that disk: our disk has all of its writes, and its
+// node cannot be promoted without asking us. Of two nodes that are apart, at most one covers the other. So they cannot
+// both be promoted, and the one that can has the newest data. A node comes to cover an absent peer in these ways:
 //
 //   - It is Primary, and goes on alone. Under a fencing policy that is not enough, because the peer's handler may
 //     promote the peer.
@@ -22,8 +24,8 @@ import (
 //     up for that purpose.
 //   - It has followed a Primary that was demoted while the peer was out of everybody's reach.
 //
-// The superblock keeps this as DRBD's flag "peer outdated". A node agrees to connect only after it has cleared that flag,
-// so a crash cannot bring back a cover that the node has since given to its peer.
+// The superblock keeps this as DRBD's flag "peer outdated". A node agrees to connect only after it has cleared that
+// flag, so a crash cannot bring back a cover that the node has since given to its peer.
 
 // obeysPairRule reports whether the pair's rule applies toward this peer. An administrator who writes "quorum off", and
 // sets no fencing policy, has DRBD's behaviour instead.
@@ -44,10 +46,12 @@ func (p *PeerDevice) followCover(m *peerDeviceChange) {
 	case !n.obeysPairRule():
 	case m.disk < state.Consistent && m.disk != state.Attaching && m.disk != state.Negotiating:
 		p.covered = false
+	// A Primary that we have lost may go on with any of the other disks.
 	case isLost && (m.wasConn.Role == state.Primary || n.link.mayBePrimary && !n.session.IsEndAgreed()):
 		d.uncover()
 	case isLost:
-		// A disk that is only detached may come back, and a fence-peer handler may then promote it.
+		// Our cover outlasts the connection only if the peer's disk is not good. Under a fencing policy a disk that is
+		// only detached does not qualify, because it may come back, and the fence-peer handler may then promote it.
 		mayBeFencedIn := m.was.Disk < state.Inconsistent && n.net.Fencing != FPDontCare
 		p.covered = p.covered && m.was.Disk <= state.Outdated && !mayBeFencedIn && c.unknownNodes() == 0
 	case isConnected && m.disk == state.UpToDate && (m.is.Disk >= state.Inconsistent || m.conn.Role == state.Primary || c.role == state.Primary):

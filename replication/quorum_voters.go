@@ -14,7 +14,13 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file decides how each node counts toward the quorum of a volume.
+// This file decides how each node counts toward the quorum of a volume, and stops or resumes I/O by the result. Package
+// quorum does the count itself, as DRBD does. A client is a node that is meant to have no disk, and breaks a tie. An
+// absent node is left out of the count if it is excluded, which means that it has left with an Outdated disk, or if it
+// is quorumless, which means that it is known to have no quorum itself.
+//
+// A volume may also have a record, the value by which the nodes agree on their Primary (record_step.go). It then needs
+// a majority of the record's voters in addition to DRBD's quorum.
 
 // failsWithoutQuorum reports whether requests fail since too few nodes are there.
 func (c *Core) failsWithoutQuorum() bool {
@@ -197,9 +203,10 @@ func (d *Device) excludeAbsentPeers() {
 	}
 }
 
-// noteQuorumless notes which nodes have no quorum: those that a change did not reach, if the nodes that
-// it did reach have quorum. A disconnect may cut the cluster in two. The vote of the node that leaves
-// then belongs to the other half, although its connection is still there. reached is 0 if it is unknown.
+// noteQuorumless notes which absent nodes have no quorum. reached has the nodes that took part in the last transaction,
+// or is 0 if that is unknown. If those nodes have quorum among themselves, the nodes outside cannot have it. The count
+// uses reached and not our connections, because a disconnect may cut the cluster in two: the vote of the node that
+// leaves then belongs to the other half, although its connection is still there.
 func (d *Device) noteQuorumless(reached nodes.Set) {
 	known := d.quorate && reached != 0
 	quorumIsHere := known && d.quorateAmong(reached)
@@ -234,8 +241,12 @@ func (d *Device) unconfigured() (ids []int) {
 
 // This part excludes nodes from the count of quorum. A node that has left in order with an Outdated disk is excluded,
 // so that the last node can go on alone. That is safe only while no excluded disk can be UpToDate, because the excluded
-// nodes may have quorum among themselves. Four rules of docs/internals/protocol.md ensure that: PersistOutdated,
-// EndExclusions, ClearBeforeConnect and StayOutdated.
+// nodes may have quorum among themselves. Four rules of docs/internals/protocol.md ensure that:
+//
+//   - PersistOutdated: a node stores that its disk is not UpToDate before it agrees to leave.
+//   - EndExclusions: all exclusions end as soon as an excluded node could meet an UpToDate disk unnoticed.
+//   - ClearBeforeConnect: we remove an exclusion from our meta data before we connect to that node again.
+//   - StayOutdated: an excluded disk becomes UpToDate only beside an UpToDate disk, or when its excluder is back.
 
 // preparedChange is a change to which we have voted yes in a two-phase commit with a peer. Only the peer can tell us
 // that it has not made the change. So we stay prepared until the peer aborts the transaction or the connection ends.

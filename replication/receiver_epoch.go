@@ -2,7 +2,9 @@ package replication
 
 import "github.com/urbd/urbd/transport/wire"
 
-// This file tracks the epochs of a peer's writes, and acknowledges each barrier when its epoch is stable.
+// This file tracks the epochs of a peer's writes. An epoch is the writes between two of the peer's barriers
+// (P_BARRIER). When all writes of an epoch are done and flushed, we send P_BARRIER_ACK, and the peer can forget them.
+// The unfinished epochs of a connection are in the ring recvEpochs, under serial numbers of our own.
 
 // maxRecvEpochs bounds how many epochs of a peer may be unfinished.
 const maxRecvEpochs = 8192
@@ -20,6 +22,7 @@ func (q *recvEpochs) reset() {
 
 func (q *recvEpochs) at(serial uint32) *recvEpoch { return &q.ring[serial%uint32(len(q.ring))] }
 
+// open returns the serial number of the epoch that is being received.
 func (q *recvEpochs) open() uint32 { return q.first + q.count - 1 }
 
 // idle reports whether all writes that have arrived have been reported stable.
@@ -150,6 +153,7 @@ func (q *recvEpochs) mayWrite(d *Device, serial uint32) bool {
 	return false
 }
 
+// anyFlush reports whether one of our disks has a volatile cache that must be flushed.
 func (q *recvEpochs) anyFlush() bool {
 	for _, d := range q.conn.c.vols {
 		if d.mustFlush() {

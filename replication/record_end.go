@@ -9,7 +9,11 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file ends a volume's record (rule EndOfRecord). Package record decides when, and this file gives it the facts.
+// This file ends a volume's record (rule EndOfRecord). The record is the small value by which the nodes agree on their
+// Primary and their current generation, and its voters are the nodes that store it (record_step.go). It has to end when
+// its rules could no longer let the volume go on, for example because the options no longer allow it, too many votes
+// are lost, or an administrator forces a promotion. The volume then has only DRBD's quorum until the nodes make a new
+// record, which begins a new incarnation. Package record decides when a record ends, and this file gives it the facts.
 
 // endTexts has what the log says for each reason. recordObstacle has the texts for record.Obstacle.
 var endTexts = map[record.Reason]string{
@@ -111,9 +115,10 @@ func (c *Core) endRecordsOfLostVotes() (ended bool) {
 // and none was ever used, a record can only be left over from an earlier volume with this number, so it is ended.
 // Nothing else would end it if some of its disks have left the cluster since.
 //
-// Until then a Primary that finds such a record stands for election, and does not count as replaced. The run directory
-// passes that on to a new daemon once the volume knows the record. That daemon does not stand while it counts as
-// replaced in another volume.
+// Such a record may name another node as Primary. Until it has ended, a Primary to which the volume was added stands
+// for election, and does not count as replaced by that node (recordState.added). Once the volume knows the record, a
+// new daemon inherits that flag through Shown.Added. That daemon does not stand while it counts as replaced in another
+// volume.
 func (d *Device) endRecordOfEarlierVolume() {
 	isUsed := func(p *PeerDevice) bool { return !p.client() && !uuid.Same(p.peerReport().Gen, uuid.JustCreated) }
 	if d.recorded() && d.unused() && d.disksDecide() && !d.anyMember(isUsed) && !d.wasReplaced() {

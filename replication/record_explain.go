@@ -10,7 +10,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file explains the record to an administrator. No rule depends on it.
+// This file has the texts that tell an administrator why a volume has no record, or why its record has refused a
+// promotion. The record is the value by which the nodes agree on their Primary and their current generation
+// (record_step.go). No rule depends on these texts.
 
 // whyNoRecord says why a volume has no record although it has the option quorum, or three nodes and the default
 // quorum. It returns "" for any other volume. It names one node at most, because netlink cuts it at 128 bytes.

@@ -5,7 +5,9 @@ import (
 	"github.com/urbd/urbd/replication/internal/record"
 )
 
-// This file is about the nodes that have been removed from the configuration, and still have a vote.
+// This file is about the nodes that have been removed from the configuration, and still have a vote in the volume's
+// record, the value by which the nodes agree on their Primary (record_step.go). A node is forgotten when forget-peer
+// has removed it from the meta data too.
 
 // FormerPeers are the nodes that have a disk according to a volume's meta data, but are not configured. They count as
 // missing until they are forgotten.

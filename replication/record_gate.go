@@ -13,7 +13,13 @@ import (
 )
 
 // This file enforces the record on a volume: it gates promotions, quorum, reads, writes and new generations. The record
-// only ever adds conditions to those of DRBD. docs/internals/protocol.md has the rules.
+// only ever adds conditions to those of DRBD. docs/internals/protocol.md has the rules that the comments cite.
+//
+// The record is the small value that the nodes agree on by Paxos (record_step.go). It names the Primary, the voters,
+// the generation in which writes may be answered (Gen), and the one that is being begun (Next). A disk with one of
+// these two generations is called current. A node is promoted by winning a term, Paxos's ballot, and an earlier Primary
+// is then replaced. A lease is a majority's promise to elect no other node for a second, which lets a Primary answer
+// reads.
 
 // Promise says which guarantees a volume has. status shows it under the key "promise".
 type Promise uint8
@@ -172,8 +178,9 @@ func (p *PeerDevice) finishInterruptedGeneration() {
 	d.storeGeneration(next)
 }
 
-// hasDataToServe reports whether a Primary may have shown its data to applications. Only a record of the Primary's own
-// term reports whether the data are current, because the record in its stored vote may be old.
+// hasDataToServe reports whether a Primary may have shown its data to applications. Under a record, the Primary must
+// have won its term first. Until then it knows only the record in its stored vote, which may be too old to say whether
+// the data are current.
 func (d *Device) hasDataToServe() bool {
 	if !d.recorded() {
 		return d.cluster.leads && d.quorate

@@ -14,6 +14,10 @@ import (
 // nodes have lost power (rules DiskRollback and VoteCounter). It also advances the vote's counter and the disk's AL
 // sequence number periodically while the volume is written, which is called a tick. No request and no record waits for
 // any of this, and a store that fails costs no quorum.
+//
+// A node's vote is what it stores of the agreement on the record (record_step.go), and has a counter that only grows.
+// The AL sequence number counts the transactions of a disk's activity log (disk_rollback.go). A high-water mark is the
+// highest such number that has been seen, so a vote or a disk that shows a lower one has been rolled back.
 
 // These times are in nanoseconds.
 const (
@@ -50,14 +54,14 @@ type highWaterState struct {
 	written   uint64 // Device.written at the last tick.
 	ticks     uint32 // How many ticks have followed writes. Vote reports carry it, so nodes without a disk tick too.
 	tickAt    int64  // When the next tick is due, or 0.
-	mayTickAt int64
-	hadWriter bool // A Primary was there when the next tick became due, or since.
+	mayTickAt int64  // The earliest time of the next tick.
+	hadWriter bool   // A Primary was there when the next tick became due, or since.
 
 	storeAt    int64 // When the next store is due, or 0.
 	mayStoreAt int64 // AL sequence numbers grow many times a second. They alone cause no store before this time.
 	countsUp   bool  // The next store has a higher counter of our vote.
 	isStoring  bool
-	storing    record.OwnCounter
+	storing    record.OwnCounter // The counter of our vote that the running store writes.
 
 	ownDisk ownDiskVerdict
 }

@@ -6,7 +6,8 @@ import (
 )
 
 // This file keeps a Secondary from answering a read with stale data (rule SecondaryReads). It works like Raft's
-// ReadIndex.
+// ReadIndex, and applies if the volume has a record, the value by which a majority of voters agrees on the current
+// generation (record_step.go).
 //
 // A write that our data lack is answered only in a generation that a majority of the voters has stored (rule
 // ConfirmedWrites). So a read waits for a round of status reports from a majority, which must begin after the read has

@@ -16,20 +16,24 @@ import (
 // This file runs the rules of package record for a volume. The record is the small value, agreed on by Paxos, that
 // names the volume's Primary and its current generation. This file gives the rules their facts, sends their vote
 // reports to the peers, and has the shell store the vote. record_gate.go enforces what the rules allow.
+//
+// A vote is what one node stores of the agreement, as a Paxos acceptor does, and a vote report (P_VOTE) tells a peer of
+// it. A node is promoted by winning a term, which is Paxos's ballot. stepRecord is one of the cluster's rules
+// (cluster_step.go), so it runs after every change. The shell is the code that does the core's I/O.
 
 // recordState is the state that a volume keeps in order to agree on its record with the other nodes.
 type recordState struct {
-	rules  record.Node
+	rules  record.Node // Our vote, and what the peers have reported of theirs.
 	ending record.Ending
 
 	readConfirmation readConfirmation
 
-	added      bool // The volume was added to a Primary, which has not been elected for it yet.
-	unserved   bool // The volume was added to a Primary, and has not yet had data that applications may see.
-	verdict    recordVerdict
-	mayWrite   bool // The result of recordAllowsWrite when the cluster was last settled.
-	givesWay   bool // We have been replaced, and have asked the shell to demote us.
-	leftBehind bool // The result of isLeftBehind when the rules last ran.
+	added      bool          // The volume was added to a Primary, which has not been elected for it yet.
+	unserved   bool          // The volume was added to a Primary, and has not yet had data that applications may see.
+	verdict    recordVerdict // The result of recordVerdict that went into the volume's quorum.
+	mayWrite   bool          // The result of recordAllowsWrite when the cluster was last settled.
+	givesWay   bool          // We have been replaced, and have asked the shell to demote us.
+	leftBehind bool          // The result of isLeftBehind when the rules last ran.
 
 	asksWitness bool // The result of needsWitnessForLease when the rules last ran.
 
@@ -197,6 +201,7 @@ func (d *Device) recordFacts() record.Facts {
 		f.Disks |= unknown
 		f.Spare = d.spareVoters(&f)
 	}
+	// The record may take a generation as its current one only when that is stable on all disks that get our writes.
 	if cs.leads && !cs.awaitsFollowers && d.hasData() && d.generationIsStable() && d.isCurrent(d.gens.Exposed()) && d.gens.Stage() != generation.Storing {
 		f.Shown = plainGen(d.gens.Exposed())
 	}
@@ -218,6 +223,8 @@ func (d *Device) allDisksAreEqual() bool {
 	return d.disk == state.UpToDate && d.stateIsOnDisk() && d.seesAll() && !d.anyMember(differs)
 }
 
+// recordIntent tells the rules what this node wants of the record: to become or stay Primary, to keep the record up to
+// date while there is no Primary, or only to follow another node.
 func (d *Device) recordIntent() record.Wish {
 	switch c := d.c; {
 	case d.record.added && d.record.rules.Replaced() && !c.isReplaced():
@@ -361,9 +368,10 @@ func (p *PeerDevice) sendVoteReport(stream wire.Stream) {
 	p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.voteSerial)
 }
 
-// voteReportHasChanged reports whether a vote report differs from the last one on this connection. On the link of a
-// witness the echo of a counter is no change: the peer has sent that counter on this very connection, so it cannot be
-// behind it.
+// voteReportHasChanged reports whether a vote report differs from the last one on this connection. Report.Seen repeats
+// the highest counter that we have heard of the peer's vote, so that the peer can detect a rollback. On the link of a
+// witness a new value of it is no reason to send: the peer has told us that counter over this very connection, so its
+// vote cannot be behind.
 func (p *PeerDevice) voteReportHasChanged(report record.Report) bool {
 	sent := &p.exchange().voteReports.sent
 	if p.conn.onlyCarriesVotes() {

@@ -11,9 +11,11 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file implements allow-two-primaries under a record (rules SecondPrimary, Separation, SecondLoyalty, SecondLease
-// and Consent). The option alone allows nothing then: two Primaries meet only if the record names both. Each is called
-// the other's partner.
+// This file implements allow-two-primaries under a record, the value by which the nodes agree on their Primary and
+// their generation (record_step.go). The option alone allows nothing then: two Primaries meet only if the record names
+// both. Each is called the other's partner. If they lose each other, both stop, and the one that a majority elects goes
+// on. The record then has the two Apart, and the other one is replaced, or left behind. docs/internals/protocol.md has
+// the rules: SecondPrimary, Separation, SecondLoyalty, SecondLease and Consent.
 
 // hasRecord reports whether some volume goes by a record.
 func (c *Core) hasRecord() bool { return slices.ContainsFunc(c.vols, (*Device).recorded) }

@@ -9,13 +9,16 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file defines a request of an application, and the pool that requests come from.
+// This file defines a request of an application, its state machine, and the pool that requests come from. A request
+// comes from ublk, the kernel's driver for block devices in user space, which names it and its buffer by a tag. It
+// passes request_admission.go, is started by request_write.go, request_read.go or request_flush.go, and ends in
+// request_lifecycle.go.
 
 // Request is one operation of ublk. It may live long after it was completed, because it stays in the
 // transfer log until the peers have reported it stable. Mirrors struct drbd_request.
 type Request struct {
-	idx      uint32
-	gen      uint32
+	idx      uint32 // Its index in the pool.
+	gen      uint32 // Counts the reuses of that index, so that a late answer is recognised. It is no data generation.
 	dev      *Device
 	tag      uint16
 	op       Op
@@ -25,7 +28,7 @@ type Request struct {
 	used     bool
 
 	inAL         bool // The request holds references on its extents in the activity log.
-	inTL         bool
+	inTL         bool // The request is in the transfer log.
 	active       bool // Its range is in dev.active, under the handle iv.
 	hold         bool // Its completion waits for the superblock or for a new generation.
 	peerHasIt    bool // A peer with an UpToDate disk has done the request. A resync target does not count.
@@ -43,16 +46,16 @@ type Request struct {
 	repairWaits  uint8  // How often this read has waited for a repair.
 	refusedBy    uint32 // A bit for each node-id that could not serve this read.
 
-	local rq
-	net   [MaxPeers]rq
+	local rq           // The state on our disk.
+	net   [MaxPeers]rq // The state toward each peer, by ConnIndex.
 
 	sector unit.Sector
 	bytes  uint32
 	rest   uint32 // The bytes behind these that were cut off a large range, and follow before the tag is answered.
 	epoch  uint32
-	dagtag uint64
-	ticket actlog.Ticket
-	start  int64
+	dagtag uint64        // The write's position in the stream of our writes; see cluster_peer_ack.go.
+	ticket actlog.Ticket // The transaction of the activity log that the write has waited for, or 0.
+	start  int64         // When the request came, in the time of Event.Now.
 	// readRound is the round of confirmations that a read on a Secondary waits for, or 0; see record_read.go.
 	readRound uint64
 	// winnerComesIn is the session with a peer that has refused this write in favour of its own. It is nil unless that
@@ -202,7 +205,7 @@ const (
 	localCompleted
 	localOK
 	localAborted
-	postponed
+	postponed      // Another Primary has refused the write, so it is retried when our disk has done it.
 	completionSusp // Toward a peer: the request is kept while I/O is suspended.
 
 	netPending // An answer of the peer is outstanding.

@@ -10,16 +10,17 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file handles two Primaries that write to the same place at the same time.
+// This file handles two Primaries that write to the same place at the same time. Exactly one end of a connection has
+// DRBD's flag RESOLVE_CONFLICTS, and the core has it in Connection.resolve.
 //
-// The node with RESOLVE_CONFLICTS decides, and its own write wins. It does not perform the peer's write, and
-// says so once its own write is on its disk: with P_SUPERSEDED if its write covers the peer's completely, and
-// with P_RETRY_WRITE otherwise. The other node does not perform the winning write before its own write has
-// got that answer. So both nodes end with the same data.
+// The node with RESOLVE_CONFLICTS decides, and its own write wins. It does not perform the peer's write, and says so
+// once its own write is on its disk: with P_SUPERSEDED if its write covers the peer's completely, and with
+// P_RETRY_WRITE otherwise. The other node does not perform the winning write before its own write has got that answer.
+// So both nodes end with the same data.
 //
 // To see whether two writes were concurrent, the deciding node must know which of its own writes the peer had
-// acknowledged before. A peer's write therefore waits until all acks that were sent before it have arrived,
-// which the sequence numbers show.
+// acknowledged before. A peer's write therefore waits until all acks that were sent before it have arrived, which the
+// sequence numbers show.
 
 // sawSeq notes a sequence number that the peer has sent.
 func (p *PeerDevice) sawSeq(seq uint32) {

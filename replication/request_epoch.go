@@ -5,8 +5,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file groups our own writes into epochs, and ends each epoch with a barrier. receiver_epoch.go has the
-// epochs that we receive.
+// This file groups our own writes into epochs, and ends each epoch with a barrier (P_BARRIER). A peer answers the
+// barrier when all writes of the epoch are on stable storage, and only then do they leave the transfer log. So a
+// barrier both orders writes and does the work of a flush on the peer. receiver_epoch.go has the epochs that we
+// receive.
 
 // startEpoch closes the current epoch if it has writes, and has its barrier sent at once, so that the peers
 // soon report it as stable. Mirrors start_new_tl_epoch.

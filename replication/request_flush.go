@@ -2,7 +2,9 @@ package replication
 
 import "github.com/urbd/urbd/replication/state"
 
-// This file handles the flush requests of applications.
+// This file handles the flush requests of applications. No packet stands for a flush. To flush a peer's disk we end the
+// current epoch of writes (request_epoch.go), and the peer acknowledges the epoch's barrier when those writes are
+// stable.
 
 // submitFlush makes all completed writes durable on our disk, and closes the epoch so that the peers do the
 // same before they ack the barrier. If our disk is missing or is being resynced, only the peers' barrier acks

@@ -24,7 +24,8 @@ type flushPredictor struct {
 	rounds     int64
 	roundBegan int64
 
-	// These are average times until the answer, in ns. They are 0 until they have been measured.
+	// These are the average times until the answer, in ns, of a write without FUA, a write with FUA and a flush. They
+	// are 0 until they have been measured.
 	plain, withFUA, flush int64
 }
 
@@ -66,6 +67,8 @@ func (h *flushPredictor) goesOn() bool {
 	return h.writes == 1 || h.withFUA != 0 && h.rounds < maxRounds && h.pays(h.rounds+1-spareRounds)
 }
 
+// noteFlush counts whether FUA would have paid for the writes before this flush. From time to time it also forgets the
+// measurements of the method that is not in use, so that this method is tried again.
 func (h *flushPredictor) noteFlush() {
 	if h.writes == 0 {
 		return

@@ -5,8 +5,12 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file follows a request from its first packet to its end: it applies the peers' answers, decides when
-// and how ublk is answered, and frees the request.
+// This file follows a request from its first packet to its end: it applies the peers' answers, decides when and how
+// ublk is answered, and frees the request.
+//
+// A request has a set of state bits for our disk and one for each peer (request.go). It is completed, or answered, when
+// its result is known. A write stays in the transfer log after that, until each peer has reported it stable or is known
+// to lack it. If a peer lacks a write, the answer may first have to wait for a new data generation.
 
 // mod applies an event to the state that a request has toward one peer, and completes or frees the request
 // if that is now possible. Mirrors __req_mod.
@@ -187,6 +191,8 @@ func (c *Core) complete(r *Request) bool {
 		c.answer(r)
 		return true
 	}
+	// ok says that an UpToDate disk has done the request, ours (mine) or a peer's. all says that our disk and every
+	// peer that it was sent to have done it.
 	d, doneHere := r.dev, r.local&localOK != 0 && !r.leftToPeers
 	mine := doneHere && d.disk == state.UpToDate
 	ok := mine || r.peerHasIt
@@ -202,6 +208,7 @@ func (c *Core) complete(r *Request) bool {
 	if !ok && r.op == OpRead {
 		return c.retryRead(r)
 	}
+	// In a cluster, a write also fails if it needs a new generation that we may not begin.
 	if c.isCluster() && r.op != OpRead && (!ok || !all && d.gens.IsDue() && !d.mayGoOnAlone()) {
 		ok = false
 		if !c.failIO && (c.suspended() || d.cluster.awaitsFollowers) {
@@ -209,6 +216,7 @@ func (c *Core) complete(r *Request) bool {
 			return false
 		}
 	}
+	// The peer of a pair must first have stored that our lost disk is behind; see generation_left_behind.go.
 	if ok && !doneHere && r.op != OpRead && d.lacksLeftBehindAck() {
 		ok = false
 		if d.leftBehindAckMayCome() {
@@ -247,11 +255,12 @@ func (c *Core) complete(r *Request) bool {
 	return true
 }
 
-// isOnLostDisk reports whether our disk had done the write before we gave the disk up. A Negotiating disk
-// gets no writes, so a write that it has done must date from before it was detached.
+// isOnLostDisk reports whether our disk had done the write before we gave the disk up. A Negotiating disk gets no
+// writes, so a write that it has done must date from before it was detached.
 //
 // Such a write does not count as completed without our disk. We would otherwise refuse that disk at its next attach,
-// although it may be the only whole one, as during a resize (guarantee Convergence).
+// although it may be the only consistent one, for example while a resize has made the others Inconsistent (guarantee
+// Convergence).
 func (r *Request) isOnLostDisk() bool { return r.local&localOK != 0 && r.dev.disk <= state.Negotiating }
 
 // isLackedByGoodDisk reports whether a disk is UpToDate although it has not done the write. The write must then be

@@ -1,6 +1,8 @@
 package replication
 
-// This file has the transfer log.
+// This file has the transfer log, a doubly linked list of the requests in flight. The links are indices into the pool
+// of requests, and -1 ends the list. Each connection also remembers, in its field oldest, the first write in the log
+// that its peer has yet to report stable by a barrier ack.
 
 // transferLog has all requests that went to the disk or to a peer, in the order of their admission, until
 // the disk and all peers have finished with them. Mirrors drbd_resource.transfer_log.

@@ -6,11 +6,12 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file keeps the transfer log short without ending epochs. The end of an epoch costs the peer a flush
-// that no application asked for. So in a pair of urbd nodes an epoch stays open while writes keep coming, and
-// its writes are folded: of the writes that both disks have done, the youngest one stays in the log and takes
-// over the blocks and extents of the others. This is not possible in a cluster, where third nodes need a
-// report on each write, nor with a kernel, which keeps each write until its epoch ends.
+// This file keeps the transfer log short without ending epochs. A write stays in that log until the peer reports its
+// epoch, the writes between two barriers, as stable. The end of an epoch costs the peer a flush that no application
+// asked for. So in a pair of urbd nodes an epoch stays open while writes keep coming, and its writes are folded: of the
+// writes that both disks have done, the youngest one stays in the log and takes over the blocks and extents of the
+// others. This is not possible in a cluster, where third nodes need a report on each write, nor with kernel DRBD, which
+// keeps each write until its epoch ends.
 
 const (
 	foldEvery        = 256 // The epoch is folded after this many further writes.

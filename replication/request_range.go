@@ -137,8 +137,10 @@ func (d *Device) endTurn() {
 	if t.size == smallestTurn || took < t.overhead {
 		t.overhead = took
 	}
+	// Below this aim, smaller turns would not be much shorter.
 	aim = max(aim, 2*t.overhead)
-	switch { // Smaller turns would not be much shorter.
+	switch {
+	// The turn took too long, so the next one shrinks in proportion.
 	case took > aim:
 		t.size = t.begun * unit.Sector(aim*256/took) / 256
 	case took < aim*3/4 && t.begun >= t.size/2:

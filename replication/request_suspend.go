@@ -7,8 +7,14 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has suspended I/O: the commands that suspend it and give it up, and the requests that are kept
-// meanwhile.
+// This file handles suspended I/O, during which the requests of applications wait instead of failing. I/O is suspended
+// by suspend-io, by a fencing policy, and for want of data or quorum. The file has the commands suspend-io and
+// secondary --force, and decides what becomes of the requests in the transfer log when a connection breaks.
+//
+// Most of it concerns a pair, which is two nodes that follow DRBD's rules and not those of a cluster (cluster_mode.go).
+// A suspended pair keeps the requests that its lost peer has not answered, in order to send them again. Names with
+// "frozen" are about these kept requests. A suspended Primary also puts off the new data generation that the loss of
+// its peer calls for, because the peer may return and get every write. Such a generation is called due or postponed.
 
 // suspendIO carries out suspend-io: new requests wait from now on. The command is answered when no request
 // is in flight any more, so that the caller can take a snapshot of the backing device. Mirrors
@@ -40,12 +46,12 @@ func (c *Core) quiet() bool {
 	return waiting == 0
 }
 
-// failFrozen is the first step of secondary --force. The requests that wait because I/O is suspended fail,
-// and so do all new requests until the next promotion. Mirrors resource->fail_io.
+// failFrozen is the first step of secondary --force. The requests that wait because I/O is suspended fail, and so do
+// all new requests until the next promotion. Mirrors resource->fail_io.
 //
-// Our disk may have such a write while a peer lacks it. Applications and the next handshake treat it like a
-// write that was in flight when a Primary crashed. A peer that has not gone on without us gets the write,
-// and a peer that has gone on overwrites it.
+// A write that fails here may have reached our disk and not the peer's. The next handshake treats it like a write that
+// was in flight when a Primary crashed. If the peer has begun a generation of its own by then, the resync overwrites
+// that write on our disk. Otherwise the resync copies it to the peer.
 func (c *Core) failFrozen() {
 	c.failIO, c.mayProceed = true, true
 	c.tl.walk(func(r *Request) bool {
@@ -80,10 +86,10 @@ func (d *Device) countAsCrashed() {
 	}
 }
 
-// dropDueGeneration runs on a pair's Primary that is demoted before it has begun the generation that the loss of its
-// peer made due. Its dirty bits stand for answered writes that the peer has not reported stable. Under protocol C the
-// peer has them, unless it has lost power, so it is enough to count as crashed. Under A and B the peer may never have
-// got them, and the generation stays due.
+// dropDueGeneration decides whether a due generation is still needed when the suspended Primary of a pair is demoted.
+// The volume's dirty bits stand for answered writes that the peer has not reported stable. Under protocol C the peer
+// has those writes unless it has lost power, so a resync as after a crash is enough, and the generation is dropped.
+// Under A and B the peer may never have got them, and the generation stays due.
 func (d *Device) dropDueGeneration() {
 	staysDue := false
 	for _, p := range d.peerDevices() {
@@ -100,10 +106,10 @@ func (d *Device) dropDueGeneration() {
 	}
 }
 
-// secureMarksOfRemovedPeer runs on a pair's suspended Primary whose peer is being removed. Both disks still have the
-// same generation, so their next handshake would drop the bits of answered writes. Under protocol C the peer has got
-// those writes, and it is enough to count as crashed. Under A and B it may lack them, so the postponed generation
-// begins.
+// secureMarksOfRemovedPeer makes sure that the dirty bits toward a peer still lead to a resync, when the suspended
+// Primary of a pair removes that peer from its configuration. Both disks have the same generation, so their next
+// handshake would drop the bits of answered writes. Under protocol C the peer has got those writes, and a resync as
+// after a crash is enough. Under A and B it may lack them, so the postponed generation begins.
 func (d *Device) secureMarksOfRemovedPeer(n *Connection) {
 	switch {
 	case !d.owesGenerationForMarks():
@@ -115,8 +121,9 @@ func (d *Device) secureMarksOfRemovedPeer(n *Connection) {
 	}
 }
 
-// frozenAreKnown reports whether the transfer log already shows which requests are kept. In a suspended pair
-// it does not while a connection has broken and the shell has not yet reported it down.
+// frozenAreKnown reports whether the transfer log already shows which requests are kept. The result is false in a
+// suspended pair between the failure of a connection and the EvConnDown that follows, because connectionLost picks the
+// kept requests only at that event.
 func (c *Core) frozenAreKnown() bool {
 	for _, n := range c.connections() {
 		if n != nil && n.running && (n.state.Lost() || n.state == state.Disconnecting) {
@@ -157,9 +164,10 @@ func (c *Core) connectionLost(n *Connection) {
 	})
 }
 
-// resend sends the kept requests again to the peers that are back with their data. It sends the oldest
-// first, and under their old epoch numbers. All volumes share those epochs, and an epoch is sent only once. So if
-// any write is sent again, those for which the peer has no disk are given up for that peer.
+// resend sends the kept requests again to the peers that are back with their data. It sends the oldest first, and under
+// their old epoch numbers. All volumes share those epochs, and an epoch can be sent only once. If a peer gets any write
+// again, the kept writes to volumes in which it has no disk cannot wait for a later turn, and are marked out of sync
+// instead.
 func (c *Core) resend() {
 	c.forgetNewUUIDs()
 	var getsWrites nodes.Set
@@ -181,7 +189,8 @@ func (c *Core) resend() {
 	})
 }
 
-// eachKept calls f for each peer that the request is kept for. f may free the request.
+// eachKept calls f for each peer that the request is kept for. f may free the request, which the request's reuse
+// counter gen then shows.
 func (r *Request) eachKept(f func(*PeerDevice)) {
 	gen := r.gen
 	for i, p := range r.dev.peerDevices() {
@@ -204,6 +213,7 @@ func (c *Core) forgetNewUUIDs() {
 	}
 }
 
+// resendOne sends a kept request to a peer that is back, or gives the request up for that peer if it cannot take it.
 func (c *Core) resendOne(r *Request, p *PeerDevice) {
 	s := &r.net[p.conn.idx]
 	*s &^= completionSusp

@@ -5,7 +5,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file sends a write to the local disk and to the peers.
+// This file starts a request that has been admitted, and sends a write to the local disk and to the peers. A peer that
+// does not get the write has it marked in the bitmap instead. The answers are handled in request_lifecycle.go.
 
 // submit starts a request on the local disk, on peers, or on both. Mirrors drbd_send_and_submit.
 func (c *Core) submit(r *Request) {

@@ -11,8 +11,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file runs a resync: the target requests the dirty blocks and writes the answers, and the source
-// clears its bits when the target has acknowledged them.
+// This file runs a resync: the target requests the dirty blocks and writes the answers, and the source clears its bits
+// when the target has acknowledged them.
+//
+// The target goes through its bitmap in passes. A timer, called a tick, gives it the credit for some requests, and a
+// block that had to be skipped makes it come back in another pass. A request is stale if its resync has ended, or if a
+// later write has overtaken it. PeerDevice.rs has the state of the resync, and PeerDevice.traffic the requests in
+// flight. resync_start.go begins a resync, and resync_end.go or resync_cluster.go ends it.
 
 // rsRequest is the largest resync request for data, in bytes.
 const rsRequest = 128 << 10
@@ -166,6 +171,8 @@ func (c *Core) onRSDeallocated(n *Connection, p *PeerDevice, ev *Event) error {
 	return c.resyncReply(p, ev, ev.Packet.Size, OpDiscard)
 }
 
+// resyncReply begins to write the source's answer to a request of ours. op is OpWrite for data, and OpDiscard for a
+// range of zeroes.
 func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error {
 	k, d := ev.Packet, p.dev
 	r := p.takeRequest(k.Sector, bytes)
@@ -200,14 +207,13 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 	return nil
 }
 
-// resyncWritten acknowledges a block that the source sent. Mirrors
-// e_end_resync_block.
+// resyncWritten acknowledges a block that the source sent. Mirrors e_end_resync_block.
 //
-// The source clears its bit at this ack, before our disk has made the block stable. So we acknowledge it only when our
-// own bit is stored, our activity log has the block, or the source keeps its bit (invariant DirtyBits). That includes a
-// bit for a write that our disk has failed, one that came while the source still offered the resync, and one for a
-// withheld write of a source that has been demoted since. Between urbd nodes of a cluster the same holds for the ack of
-// a block that we drop because it belongs to an earlier resync.
+// The source clears its bit at this ack, before our disk has made the block stable. So a crash must still find the
+// block marked (invariant DirtyBits): either our own bit is stored, or our activity log has the block, or the source
+// keeps its bit. resyncReply has seen to that, also for the bits that were set after our bitmap was written. Those are
+// for a write that our disk has failed, for one that came while the source still offered the resync, and for a withheld
+// write of a source that has been demoted since. Between urbd nodes of a cluster, dropStale obeys the same rule.
 func (c *Core) resyncWritten(r *peerReq, ok bool) {
 	p := r.p
 	p.traffic.CloseRequest(r.idx)

@@ -13,6 +13,12 @@ import (
 
 // This file has the resyncs of a cluster (rule ResyncOffers). Each node that has data which a peer lacks offers a
 // resync by sending its bitmap, and the peer accepts one offer at a time; see cluster.Offer.
+//
+// The target also ends the resync, which is harder than in a pair, because the Primary may be a third node that writes
+// to both disks meanwhile. The target must know of each write that only one of the two disks has got. Stamps, which
+// count the writes within a generation, normally show that. Where they cannot, the target asks the Primary with
+// P_FLUSH_REQUESTS, which despite its name flushes no disk. A leader is a Primary that has announced its data, and a
+// kernel is a peer that runs kernel DRBD.
 
 // owesOffer reports whether we have to offer the peer a resync.
 func (p *PeerDevice) owesOffer() bool {
@@ -275,6 +281,8 @@ func (p *PeerDevice) caughtUp() bool {
 	if !p.sourceReportedMissedWrites() || d.awaitsPeerAckOfEarlyWrite() {
 		return false
 	}
+	// Each Primary must send us its writes, and be in the source's generation. We must also have got the writes that
+	// the source's data already contained.
 	source := p.peerReport()
 	for q := range d.members() {
 		leader := q.peerReport()
@@ -304,13 +312,13 @@ func (p *PeerDevice) noteSourcePosition() {
 	}
 }
 
-// noteEarlyWrites flags the writes that wait for a P_PEER_ACK as early: they may be no part of the data that a resync
-// gives us. That is so when their Primary announces other data, after an attach, an invalidate or a failed write, and
-// when a resync begins while there are two Primaries.
+// noteEarlyWrites flags the writes that wait for a P_PEER_ACK as early, which means that the data which a resync gives
+// us may not contain them. It is called when their Primary announces other data, after an attach, an invalidate or a
+// failed write, and when a resync begins while there are two Primaries.
 //
-// An early write clears no bit when its P_PEER_ACK says that the source has it too, because that is right only if our
-// disk has done all writes since (invariant DirtyBits). After a failed write a resync also waits until its source knows
-// who has that write.
+// Normally a write clears its bits when its P_PEER_ACK says that our source has it too. An early write does not,
+// because that is right only if our disk has done all writes since (invariant DirtyBits). After a failed write a resync
+// also waits until its source knows who has that write.
 func (d *Device) noteEarlyWrites() {
 	for w := range d.pendingWrites(nil) {
 		w.early = true
@@ -429,9 +437,9 @@ func (p *PeerDevice) inherit() {
 	}
 }
 
-// askFlush sends P_FLUSH_REQUESTS to each Primary that is not our source. The source answers when it has told us of all
-// that Primary's writes which we did not get. The Primary sends us its later writes itself, because it hears first that
-// our disk is Inconsistent.
+// askFlush sends P_FLUSH_REQUESTS to each Primary that is not our source. The Primary forwards the request to our
+// source, which answers when it has told us of all that Primary's writes which we did not get. The Primary sends us its
+// later writes itself, because it has heard before the request that our disk is Inconsistent.
 //
 // With two Primaries we ask only when both send us their writes. Until then a write of one Primary must clear no bit,
 // because the other may have written that block again without us. We ask once more when no block is left.
@@ -482,6 +490,8 @@ func (p *PeerDevice) sourceReportedMissedWrites() bool {
 				return false
 			}
 		case p.leads():
+		// The source must know who has the Primary's writes, up to the point from which we get them ourselves, and up
+		// to the last one that reached us and not the source.
 		case w.hasReport && !w.heard.HasTracked(max(q.exchange().fedFrom, min(w.missed, q.peerReport().Stamp.At))) || p.awaitsFlush(q):
 			return false
 		}

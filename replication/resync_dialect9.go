@@ -11,7 +11,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has what DRBD 9's dialect changes about a resync.
+// This file has what DRBD 9's dialect, which is spoken from protocol level 118 on, changes about a resync. Its four
+// parts are independent of each other. A kernel is a peer that runs DRBD in the Linux kernel.
 
 // This part begins a resync in DRBD 9's dialect. Such a resync has no sync UUID. The target begins it when
 // the bitmaps are merged. The target also ends it, and tells the source so by sending its generations and

@@ -6,7 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file ends a resync in a pair. Each node finds out by itself that the resync is over.
+// This file ends a resync in a pair, which is two nodes under DRBD's rules; resync_cluster.go does that in a cluster.
+// Each node finds out by itself that no block is left, except that in DRBD 9's dialect the source also waits for the
+// target's report. The target flushes its disk, and only then takes the source's generation and becomes UpToDate.
 
 // endInPairIfDone ends the resync when only failed blocks are still dirty and no request is in flight. Each side
 // finds that out by itself, and ends after the round trip of a ping.
@@ -124,7 +126,7 @@ func (p *PeerDevice) finishResync() {
 }
 
 // recordsEnd reports whether a resync is shown as running until its end is on disk (see recordEnd). That is so on a
-// Primary in DRBD 9's dialect.
+// Primary in DRBD 9's dialect. It has nothing to do with a volume's record.
 func (p *PeerDevice) recordsEnd() bool {
 	return p.dev.c.role == state.Primary && p.conn.targetLeadsResync()
 }
@@ -163,8 +165,8 @@ func (p *PeerDevice) finishLeft(was, is state.Repl) {
 	}
 }
 
-// finishTargetAt does the work of finishTarget. left is the value that p.replChanges has if the source has left
-// the resync, and nothing else has happened since.
+// finishTargetAt does the work of finishTarget. The flush takes time, and the source may leave the resync meanwhile.
+// left is the value that p.replChanges has if that is the only change of the replication state since.
 func (p *PeerDevice) finishTargetAt(left uint32) {
 	d, c, s := p.dev, p.dev.c, p.rs
 	failed, failedWrites := s.Failed(), d.failedWrites
@@ -177,6 +179,8 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 	d.store.FlushData(func(ok bool) {
 		s.EndStored()
 		failed += uint64(d.failedWrites - failedWrites) // Applications have gone on writing during the flush.
+		// there says that the same resync is still running, and alone that the source has left it after we had all
+		// blocks.
 		there := (p.repl == state.SyncTarget || p.repl == state.PausedSyncT) && p.rs == s
 		alone := failed == 0 && p.repl <= state.Established && p.replChanges == left
 		if !ok || d.disk != state.Inconsistent || !there && !alone {

@@ -6,7 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file decides how fast a resync runs.
+// This file decides how fast a resync runs. The first part runs on the source, and holds the target's requests back
+// while applications are at work. The second runs on the target, and limits the requests in flight. A resync is called
+// automatic if the configuration names no rate, so that urbd chooses the speed.
 
 // This part throttles a resync on its source, so that the applications there keep their speed.
 

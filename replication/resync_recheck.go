@@ -7,8 +7,9 @@ import (
 
 // This file has the resync that follows the demotion of a Primary without quorum, which is called a recheck. DRBD makes
 // such a node the target of the next UpToDate disk that it meets, even if no block is marked, and so runs its resync
-// handlers. We do the same without a record. Under a record we don't, because the disk would be Inconsistent for a
-// moment, and may be the only current one.
+// handlers. We do the same unless the volume has a record, the value by which the nodes agree on their current
+// generation. Under a record there is no recheck, because the disk would be Inconsistent for a moment, and may be the
+// only one with that generation.
 
 // noteDemotion notes whether a recheck has to follow this demotion. That is so for an UpToDate disk that has neither
 // quorum nor a record.

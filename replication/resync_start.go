@@ -8,7 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file begins a resync.
+// This file begins a resync once its direction is decided and the blocks to copy are marked. Each node first runs its
+// before-resync handler, and stores what it needs to continue the resync after a crash. In DRBD 8.4's dialect the
+// source then sends a sync UUID, which the target takes as its generation for the time of the resync. DRBD 9's dialect
+// has none (resync_dialect9.go). The resyncs of new space, and those after a Primary was Ahead, begin here too.
 
 // startSource enters SyncSource if the handler allows it.
 func (p *PeerDevice) startSource() { p.beforeResync("before-resync-source", p.enterSource) }
@@ -133,8 +136,8 @@ func (p *PeerDevice) resyncAfterGrow(source bool) {
 // show it as UpToDate: a write that only it has done would be overwritten.
 func (p *PeerDevice) isGoodCopy() bool { return p.disk == state.UpToDate && !p.isEarlyTarget }
 
-// isWorseDisk reports whether our disk is in a worse state than the peer's if ours is true, and whether the peer's disk
-// is in a worse state than ours otherwise.
+// isWorseDisk compares the states of the two disks. With ours true it reports whether our disk is the worse one, and
+// with ours false whether the peer's is.
 func (p *PeerDevice) isWorseDisk(ours bool) bool {
 	if ours {
 		return p.dev.disk < p.disk

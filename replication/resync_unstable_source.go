@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the resyncs of a cluster that cannot make their target UpToDate. Their source is called an unstable
-// source, and there are two kinds:
+// source, which has nothing to do with stable storage. There are two kinds:
 //
 //   - The source is Outdated, and no better disk is in reach. The target becomes an equal, Outdated copy.
 //   - The source follows a Primary that the target does not reach, which is DRBD's meaning of unstable. It gives a

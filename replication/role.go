@@ -13,7 +13,14 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file promotes and demotes the resource.
+// This file promotes and demotes the resource. A promotion waits for several things in turn, so it is a chain of
+// callbacks that share a promotion struct. tryPromotion checks it locally, and runs the fence-peer handler if that
+// helps. askForPromotion gets the peers' consent. If the volumes have a record, the value by which the nodes agree on
+// their Primary, elect then wins its voters (record_gate.go). decidePromotion checks everything once more, and
+// becomePrimary makes the change.
+//
+// A demotion waits until the peers have all writes on stable storage, writes the bitmaps, and then changes the role. A
+// core is resuming if its daemon was restarted while the node was Primary, and it has yet to be promoted again.
 
 // promotion is the state of a promotion that is under way.
 type promotion struct {
@@ -21,11 +28,11 @@ type promotion struct {
 	fenced nodes.Set        // The peers that the fence-peer handler has fenced, or has found to have no newer data.
 	raised map[*Device]bool // The disks that the promotion makes UpToDate.
 	left   int              // How many answers of peers are outstanding.
-	rv     state.RV
-	waited bool // We have waited for the cluster to find out whose disk is good.
-	again  bool // A peer was Primary at the first try, and this is the second.
-	joins  bool // It has been tried as the promotion of a second Primary.
-	agreed bool // The peers have agreed at some time, so they may count us as Primary.
+	rv     state.RV         // The last refusal of a peer, or SSSuccess.
+	waited bool             // We have waited for the cluster to find out whose disk is good.
+	again  bool             // A peer was Primary at the first try, and this is the second.
+	joins  bool             // It has been tried as the promotion of a second Primary.
+	agreed bool             // The peers have agreed at some time, so they may count us as Primary.
 
 	hasAwaitedPeers bool // We have waited for the peers that the pair's rule needs.
 
@@ -70,6 +77,8 @@ func (c *Core) forceQuorum(cmd *Command) {
 	})
 }
 
+// tryPromotion takes a promotion as far as the request for the peers' consent, or refuses it. Whenever it has to wait,
+// it is called again from the start, and the flags in m keep it from waiting for the same thing twice.
 func (c *Core) tryPromotion(m *promotion) {
 	if !m.hasAwaitedPeers && !m.cmd.Force && !m.cmd.Auto && !c.resuming && c.awaitsPeers() {
 		m.hasAwaitedPeers = true
@@ -222,6 +231,7 @@ func (c *Core) decideAfterOrphans(m *promotion) {
 	})
 }
 
+// decidePromotion promotes this node or refuses the command, now that the peers and the voters have answered.
 func (c *Core) decidePromotion(m *promotion) {
 	for _, n := range c.connections() {
 		if n != nil {
@@ -318,14 +328,14 @@ func (c *Core) checkPromotion(m *promotion) state.RV {
 	return rv
 }
 
-// reliesOnOldReport reports whether a promotion would prefer a peer's disk to ours because of an outdated status
-// report. A report is outdated if it names a Primary that has gone, which may have been this node, or has a generation
-// before ours. It may show a disk as UpToDate that has missed writes since, and it keeps our own disk Consistent. We
-// would then give up our disk, which may be the only current one. A report of a state that the peer has not stored yet
-// is no safer. A Primary that resumes is exempt, because all its connections are new.
+// reliesOnOldReport reports whether a promotion would prefer a peer's disk to ours because of an old status report. A
+// report is old if it names a Primary that has gone, which may have been this node, or has a generation before ours.
+// Such a report may show a disk as UpToDate that has missed writes since, and it keeps our own disk Consistent. The
+// promotion would then give up our disk, which may be the only current one. The same danger comes from a peer that has
+// not stored its state UpToDate yet. A Primary that resumes is exempt, because all its connections are new.
 //
-// The promotion waits for the peer's next report. If none comes, it is refused even with --force, and disconnect
-// --force from that peer ends the wait.
+// The promotion waits for the peer's next report. If none comes, the promotion is refused even with --force, and
+// disconnect --force from that peer ends the wait.
 func (d *Device) reliesOnOldReport() bool {
 	c := d.c
 	if !c.isCluster() || c.resuming || d.disk == state.UpToDate {
@@ -575,6 +585,8 @@ func (c *Core) writeBitmaps(isDemotion bool, then func()) {
 	done(true)
 }
 
+// becomeSecondary is the last step of a demotion. It changes the role, and answers the command when the meta data are
+// stable.
 func (c *Core) becomeSecondary(cmd *Command) {
 	c.demoting, c.mayProceed = false, true
 	if c.busy() {

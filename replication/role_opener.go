@@ -5,10 +5,13 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file handles applications that use a Secondary. The shell may not learn of an open, so the first request stands
-// for it. The volume stops admitting requests, and the core sends the shell an AccessQuery. The shell promotes the node
-// or admits a reader if it can, and then answers with CmdAdmit. For the same reason, the core asks the shell for
-// openers before it consents to a peer's promotion.
+// This file handles applications that use a Secondary, as DRBD's auto-promote does. The shell, the code that does the
+// core's I/O, may not learn that a block device was opened, so the first request stands for the open. The volume stops
+// admitting requests, and the core sends the shell an AccessQuery. The shell promotes the node or admits a reader if it
+// can, and then answers with CmdAdmit.
+//
+// A peer must not be promoted while a volume is open here. The core does not know of all opens, so it asks the shell
+// for openers before it consents to a peer's promotion.
 
 // admitOnSecondary admits a request on a Secondary, or asks the shell about it. The caller has checked that
 // nothing else holds the request back.

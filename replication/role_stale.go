@@ -52,8 +52,8 @@ func (d *Device) shownData() shownData {
 // staleness compares the data that the users of the volume began with to the present ones.
 //
 // If this node has an UpToDate disk, a write that it misses begins a generation, so a change shows in the generation.
-// Nobody begins one for a node that reads from a peer, so such a node must assume a write when it loses that peer. The
-// resync after the crash of a Primary may also change a disk within one generation.
+// No generation is begun for the sake of a node that reads from a peer, so such a node must assume a write when it
+// loses that peer. The resync after the crash of a Primary may also change a disk within one generation.
 func (d *Device) staleness() Staleness {
 	switch then, now := d.usersData, d.shownData(); {
 	case !d.hasUsers:

@@ -9,8 +9,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file builds the packets that both dialects send, as DRBD's sender thread does. Packets on a peer's
-// data stream go in the order of the transfer log.
+// This file builds the packets that both dialects send, as DRBD's sender thread does. Packets on a peer's data stream
+// go in the order of the transfer log. The dialects are those of DRBD 8.4 and DRBD 9. To send a packet is to append it
+// to Effects.Send, so no function here waits.
 
 // nextSeq returns the next sequence number for this volume's writes and block acks (packet_seq).
 func (p *PeerDevice) nextSeq() uint32 {

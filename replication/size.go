@@ -13,9 +13,22 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file works out the size of a volume, and decides which node of a pair is the source of new space. A
-// node claims new space by taking a bitmap UUID toward its peer, which makes it the source of the next
-// resync.
+// This file works out the size of a volume, handles the P_SIZES in which peers tell their sizes, and decides which node
+// of a pair is the source of new space. The room of a disk is the largest size that the volume could have on it. A node
+// claims new space by taking a bitmap UUID toward its peer, which makes it the source of the next resync.
+//
+// These are the sizes, all in sectors:
+//
+//	Device.size           the present size of the volume on this node
+//	store.Size()          the size in the superblock, which may lag behind during a resize
+//	Device.maxSize        what the backing device can hold beside its meta data and checksums
+//	Device.room()         maxSize without the part that is not zeroed yet (size_zeroes.go)
+//	Device.offer()        the room, or the present size if the block device cannot grow
+//	DiskConf.DiskSize     our option size, or 0 if it sets no limit
+//	Device.userSize       that option as it was agreed with the peers
+//	PeerDevice.peerSize   the room that the peer offers (DSize in its P_SIZES)
+//	PeerDevice.peerHad    the present size of the peer's volume, as far as we know (CSize)
+//	exchange9.agreedSize  the result of a resize that the peer's status report does not show yet
 
 // These are return codes of drbd_adm_resize (enum drbd_ret_code), and not results of a state change.
 const (
@@ -23,10 +36,10 @@ const (
 	errImplicitShrink state.RV = 170
 )
 
-// newSize returns the size that all disks and the option size allow. If assume is true, an unconnected peer
-// counts as large enough. Otherwise a volume does not grow without its peer, as in DRBD 9. DRBD 8.4 goes by
-// what the last connection told, so two nodes that grew separately take their new space for equal. Mirrors
-// drbd_new_dev_size of 8.4.
+// newSize returns the size that all disks and the option size allow. user is the value of that option. If assume is
+// true, an unconnected peer counts as large enough. Otherwise a volume does not grow while its peer is away, as in DRBD
+// 9. Mirrors drbd_new_dev_size of 8.4, except that 8.4 uses the room that an absent peer told it last. Two nodes can
+// then grow separately, and never synchronise their new space.
 func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 	peer := unit.Sector(0)
 	connected := false
@@ -65,8 +78,9 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 	return s
 }
 
-// lastAgreedSize returns the size that the disk had last, or 0 if it has stored none yet. The bitmap takes a new
-// size first. The superblock lags behind it after a plain resize, and the volume does while the meta data move.
+// lastAgreedSize returns the size that the volume last had on our disk, or 0 if the disk has stored none yet. During a
+// resize Device.size and the superblock disagree: the superblock is late in a plain resize, and Device.size is late
+// while the meta data move. The bitmap always changes first, so Device.size counts only if the bitmap matches it.
 func (d *Device) lastAgreedSize() unit.Sector {
 	if d.disk > state.Attaching && d.store.Size() != 0 && d.store.IsOpen() && d.store.Bits() == unit.BitsFor(d.size) {
 		return d.size
@@ -74,7 +88,7 @@ func (d *Device) lastAgreedSize() unit.Sector {
 	return d.store.Size()
 }
 
-// servedSize returns the size that all good disks of the peers have, or 0 if none is in reach.
+// servedSize returns the smallest volume size among the connected peers with an UpToDate disk, or 0 if there is none.
 func (d *Device) servedSize() (size unit.Sector) {
 	for p := range d.members() {
 		if p.disk == state.UpToDate {
@@ -84,10 +98,13 @@ func (d *Device) servedSize() (size unit.Sector) {
 	return size
 }
 
-// sizeWithoutTransaction returns how far a volume of a cluster may grow without a resize transaction, on the sizes
-// that its peers announce. The limit is the largest size that a node has already. The size of a peer's new disk
-// counts only if our disk is new too and no used disk is in reach, because a node that is away may lack that room.
-// Beside a kernel there is no limit once all disks have told their room, and the result is 0.
+// sizeWithoutTransaction returns how far a volume of a cluster may grow without a resize transaction, or 0 for no
+// limit. The limit is the largest size that a connected node has already. A peer with a new disk, one that was never
+// used, may have sized it without a node that is away. So its size counts only if our disk is new too, and no used disk
+// is connected.
+//
+// There is no limit if every known disk has told its room and a peer runs kernel DRBD, which then grows by itself. Nor
+// is there one if ours is the only known disk.
 func (d *Device) sizeWithoutTransaction() unit.Sector {
 	var told nodes.Set
 	most := d.size
@@ -172,7 +189,8 @@ func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
 }
 
 // writeSize writes the bitmap, and then the superblock with the new size that needs this bitmap. If the volume grows,
-// writes wait meanwhile. After a crash an answered one could otherwise lie past the end of the volume.
+// writes wait until the superblock is stable. A crash could otherwise bring back the old size, and lose an answered
+// write to the new space.
 func (d *Device) writeSize(r store.Resize) {
 	grows := r.From != 0 && r.To > r.From
 	if grows {
@@ -239,9 +257,9 @@ func (p *PeerDevice) syncGrowth(peerRole state.Role, peerDisk state.Disk) {
 }
 
 // yieldClaim drops our claim to new space that both nodes have claimed, and reports whether it did. With a bitmap UUID
-// on each side the disks would look equal, and no node would synchronise the space. We give way only if all our bits
-// are new space. A peer that announces no dirty bits is in the same position, and then the roles and RESOLVE_CONFLICTS
-// decide which of the two gives way.
+// on each side the disks would look equal, and no node would synchronise the space. Only a Secondary whose bits are all
+// for new space gives way. It does so if the peer has dirty bits of its own or is Primary. If neither is true, the node
+// without RESOLVE_CONFLICTS, DRBD's flag for breaking ties, gives way.
 func (p *PeerDevice) yieldClaim(peerRole state.Role) bool {
 	d := p.dev
 	said, _ := d.gens.Heard(int(p.conn.peer))
@@ -254,12 +272,11 @@ func (p *PeerDevice) yieldClaim(peerRole state.Role) bool {
 	return true
 }
 
-// claimsNewSpace reports whether we, and not the peer, should claim new space. The Primary claims it. If the
-// roles are equal and both nodes grew, only one of them claims it, because two claims would make the disks
-// look equal again.
+// claimsNewSpace reports whether we, and not the peer, should claim new space. The Primary claims it. If the roles are
+// equal and both nodes grew, only one of them claims it, because two claims would make the disks look equal again.
 //
-// A disk that grew while it was attached claims the space unless the volume is in use. In that case the peer
-// began a generation when our previous disk went away.
+// A disk that has grown in the course of its attach, beside a connected peer, claims the space only if neither node is
+// Primary. Beside a Primary no claim is needed, because the peer began a generation when our previous disk went away.
 func (p *PeerDevice) claimsNewSpace(peerRole state.Role) bool {
 	mine, peers := p.dev.c.role == state.Primary, peerRole == state.Primary
 	if p.established() && p.dev.disk == state.Negotiating {
@@ -339,6 +356,8 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	if s.MaxBioSize < unit.SectorSize {
 		return fmt.Errorf("max_bio_size %d", s.MaxBioSize)
 	}
+	// The peer's volume may be larger than what our disk offers, because checksums or space that is not zeroed yet take
+	// up the rest. The shell is then asked to release that room, and the nodes connect again.
 	if p.needsChecksumRoom(s) {
 		p.releaseChecksumRoom(s)
 		return nil
@@ -369,6 +388,8 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 		}
 		return c.sizeWithoutDisk(p, s)
 	}
+	// In a handshake the smaller value of the option size wins. Later the peer sends the option only as part of a
+	// resize, and we adopt it.
 	user := d.conf.DiskSize
 	if !p.established() {
 		user = minNonZero(user, s.USize)
@@ -381,6 +402,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	was := d.userSize
 	d.userSize = user
 	next := d.newSize(user, false)
+	// The volume must not shrink below data that are in use, unless a connected peer with a disk asks for that.
 	needsMore := func(q *PeerDevice) bool { return q.needsMoreThan(next) }
 	losesData := next < d.size && (d.disk >= state.Outdated || c.isCluster() && d.anyMember(needsMore))
 	if losesData && (!p.established() || p.disk == state.Diskless) {
@@ -397,6 +419,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	local := d.maxSize
 	dds := s.DDSFlags &^ wire.DDSFOfSender
+	// A CSize of 0 means that the peer is resizing in DRBD 8.4's dialect. Our disk is measured before we answer.
 	if s.CSize == 0 && p.established() && c.cfg.AskSize && !n.usesTransactions() {
 		p.asked = asked{true, dds}
 		c.out.Resize = append(c.out.Resize, d.askedOfShell(user, dds))
@@ -461,8 +484,10 @@ func limitsOf(s *wire.Sizes) QueueLimits {
 		MaxBIO: s.MaxBioSize, Discard: q.DiscardEnabled != 0}
 }
 
-// resizedByPeer starts the resync of space that is new on both nodes. The node on which the resize was given
-// has grown first, and waits for this.
+// resizedByPeer starts the resync of space that is new on both nodes, in DRBD 8.4's dialect. It runs when the peer's
+// P_SIZES has been applied, and change is what that did to our size. The node that got the resize command has grown
+// before it sent its own P_SIZES, and p.resizing tells it that this packet is the answer. sync is false under
+// --assume-clean.
 func (p *PeerDevice) resizedByPeer(change sizeChange, sync bool) {
 	if p.established() && p.conn.asksRole() {
 		p.deferred = deferredResize{true, change, sync}

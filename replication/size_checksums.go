@@ -8,9 +8,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the core's small part in stored checksums, which belong to the shell. The core stores their epoch in
-// the superblock, and notices when a peer needs the room that they take. The volume never grows beyond what the shell
-// lets the disk offer, so data and checksums cannot overlap.
+// This file has the core's small part in the checksums that a disk stores for its blocks. They belong to the shell, the
+// code that does the core's I/O, and take room at the end of the backing device. The core stores the checksum epoch in
+// the superblock: a number to which the checksums are tied, so that stale ones are not trusted. It also notices when a
+// peer's volume needs the room that the checksums take. The volume never grows beyond what the shell lets the disk
+// offer, so data and checksums cannot overlap.
 
 // changeChecksumEpoch stores another checksum epoch, and adopts the capacity that the disk has with it.
 func (d *Device) changeChecksumEpoch(cmd *Command) {
@@ -78,6 +80,7 @@ func (p *PeerDevice) checksumFlags() (dds uint16) {
 	return dds
 }
 
+// reportsChecksums reports whether the peer's P_SIZES says that its disk could offer more room than it does.
 func (p *PeerDevice) reportsChecksums(s *wire.Sizes) bool {
 	return p.conn.knowsStoredChecksums() && s.DDSFlags&wire.DDSFHasSums != 0
 }

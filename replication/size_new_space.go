@@ -8,7 +8,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file deals with the space by which a volume grows in DRBD 9's dialect.
+// This file deals with the space by which a volume grows in DRBD 9's dialect. That space may differ between the disks,
+// so one disk has to be its resync source. The room of a disk is the largest size that the volume could have on it;
+// size.go lists the other sizes. In a cluster, a disk follows a Primary if it has that Primary's data and gets its
+// writes.
 
 // This part synchronises the space by which a volume has grown. There is no handshake for that: both ends of
 // a connection work out the same direction by themselves.
@@ -240,8 +243,9 @@ func (d *Device) growthEnded(rv state.RV, _ string) {
 }
 
 // followServers gives a diskless volume the size of the UpToDate disks in reach. Another disk may be larger, because it
-// is new or has grown alone, but no UpToDate disk could do a write to that space. A volume does not shrink while it is
-// in use, or because an UpToDate disk has yet to hear the commit of a resize.
+// is new or has grown alone, but no UpToDate disk could do a write to that space. The volume does not shrink while it
+// is in use. Nor does it shrink from the size of the last committed resize, because a smaller UpToDate disk may merely
+// have yet to hear of that commit.
 func (d *Device) followServers() {
 	size := d.servedSize()
 	if d.disk != state.Diskless || size == 0 {

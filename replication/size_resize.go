@@ -9,11 +9,18 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file carries out the command resize, and moves the meta data when the backing device has changed its
-// size. The transaction of DRBD 9 is in size_resize9.go.
+// This file carries out CmdResize, and moves the meta data when the backing device has changed its size. The shell,
+// which is the code that does the core's I/O, measures the backing device and passes the result in Command.Capacity.
+// size.go explains the different sizes.
+//
+// A resize starts on one node by an administrator's command. Each other node then asks its own shell to measure its
+// disk (Effects.Resize), and gets a CmdResize with Asked as the answer. In DRBD 8.4's dialect the first node grows at
+// once and tells its peer in a P_SIZES. In DRBD 9's dialect all nodes agree on the size in a transaction
+// (size_resize9.go).
 
-// pin fixes the size of a volume, or releases it. A size is fixed while the block device is in use and
-// cannot change its size. To the peers it then looks as if our disk had no more room.
+// pin carries out CmdPin. With cmd.Force it freezes the volume at its present size, and without it lets the volume grow
+// again. The shell pins a volume whose block device is in use and cannot change its size. To the peers it then looks as
+// if our disk had no more room.
 func (d *Device) pin(cmd *Command) {
 	d.pinned, d.block = 0, cmd.Block
 	if cmd.Force {
@@ -22,8 +29,15 @@ func (d *Device) pin(cmd *Command) {
 	d.c.reply(cmd.ID, state.SSSuccess, "")
 }
 
-// resize adopts a new size of the backing device or a new value of the option size. With Asked set, the
-// command is the shell's answer to Effects.Resize. Mirrors drbd_adm_resize.
+// resize adopts a new size of the backing device or a new value of the option size. Mirrors drbd_adm_resize. The first
+// of these cases that applies decides what the command does:
+//
+//   - With IsTrial it only makes the checks.
+//   - With KeepsSize it only adopts the capacity, and moves the meta data if necessary.
+//   - With Asked in DRBD 9's dialect, it brings the measurement for our vote on another node's resize.
+//   - Without Asked in that dialect, it is an administrator's resize that we propose to all nodes.
+//   - With IsZeroing and without Asked, it has to be repeated when the shell has zeroed the new space.
+//   - Otherwise the volume takes its new size at once, and the peer is told or answered by a P_SIZES.
 func (d *Device) resize(cmd *Command) {
 	rv, text := d.mayResize(cmd)
 	if cmd.IsTrial {
@@ -79,8 +93,9 @@ func (d *Device) resize(cmd *Command) {
 	})
 }
 
-// resizeCluster carries out an administrator's resize in DRBD 9's dialect. The meta data move before the
-// volume grows over their old place, or after the volume has shrunk away from their new place.
+// resizeCluster carries out an administrator's resize in DRBD 9's dialect. Internal meta data lie at the end of the
+// backing device, and must never overlap the volume. On a device that has grown they move first, and then the volume
+// grows. On one that is to shrink the volume shrinks first, and then they move into the freed space.
 func (d *Device) resizeCluster(cmd *Command) {
 	answer := func(rv state.RV, text string) { d.c.reply(cmd.ID, rv, text) }
 	if k := cmd.Capacity; k == nil || k.MaxSize >= d.size {
@@ -99,8 +114,9 @@ func (d *Device) resizeCluster(cmd *Command) {
 // resizeOutcomeTimeout is how long the shell waits at most for the end of another node's resize, in ns.
 const resizeOutcomeTimeout = 5e9
 
-// makeRoom takes the capacity that the shell has measured for another node's resize. The shell gets its
-// answer only when the new size is known, because it then makes a block device of that size.
+// makeRoom adopts the capacity that the shell has measured for another node's resize, moves the meta data to the new
+// end of the device if necessary, and then lets us vote. The reply to the command waits until the transaction has
+// ended, because the shell then gives the block device the volume's new size.
 func (d *Device) makeRoom(cmd *Command) {
 	c := d.c
 	d.stuck, d.ready.isZeroing = cmd.InUse, cmd.IsZeroing
@@ -202,8 +218,8 @@ func (d *Device) resized(cmd *Command, change sizeChange) {
 	d.peerResized(nil)
 }
 
-// answerSizes answers the peers whose resize has waited for us to measure our disk. Mirrors the second half
-// of receive_sizes.
+// answerSizes answers the peers of DRBD 8.4's dialect whose resize has waited for us to measure our disk. Mirrors the
+// second half of receive_sizes.
 func (d *Device) answerSizes(change sizeChange) {
 	for _, p := range d.peerDevices() {
 		if p == nil || !p.asked.is {

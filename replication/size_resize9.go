@@ -11,9 +11,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file resizes a volume in DRBD 9's dialect, where all nodes agree on the size in a transaction. A node
-// moves its meta data before it says how much room it has. So the commit has nothing to wait for, which
-// matters because the very next packet may be about the new space. Mirrors change_cluster_wide_device_size.
+// This file resizes a volume in DRBD 9's dialect, where all nodes agree on the size in a transaction. A node moves its
+// meta data before it says how much room it has. So the commit has nothing to wait for, which matters because the very
+// next packet may be about the new space. Mirrors change_cluster_wide_device_size.
+//
+// The node that got the command is the initiator: it proposes the resize, collects the votes, and commits the smallest
+// room. The room of a disk is the largest size that the volume could have on it; size.go lists the other sizes. Each
+// other node has its shell, the code that does the core's I/O, measure the backing device before it votes.
 
 // anyRoom is what a node without a disk offers, in sectors.
 const anyRoom = math.MaxInt64 / unit.SectorSize
@@ -34,8 +38,8 @@ func (d *Device) beingResized() bool {
 	return ch.Resize.Is && ch.Volume == d.vol
 }
 
-// propose asks the cluster for an administrator's resize, and calls then with the answer. It waits for a
-// proposal that was made while the meta data were moved for this one.
+// propose asks the cluster for an administrator's resize, and calls then with the answer. It first waits for the end of
+// a proposal that growIfAllHaveRoom may have made while the meta data were being moved for this command.
 func (d *Device) propose(cmd *Command, then func(state.RV, string)) {
 	if w := d.sizing.own; w != nil {
 		w.isUnasked = false // The shell can measure nothing for another node while this command waits.
@@ -119,7 +123,7 @@ func (d *Device) decideResize() {
 	w.rv, w.text = d.mayPropose()
 	switch {
 	case !w.rv.OK():
-	case w.cmd.IsZeroing: // The transaction has only served to have the other disks begin too.
+	case w.cmd.IsZeroing: // Our disk is still being zeroed. The transaction has made the other disks begin too.
 		w.rv = ResizeLater
 	case d.resizeWaits():
 		t.Decide(twopc.Retry)

@@ -2,7 +2,8 @@ package replication
 
 import "github.com/urbd/urbd/replication/state"
 
-// This file deals with a peer whose volume is too small.
+// This file deals with a peer whose volume is smaller than the data that we have or use. onSizes finds that out, and
+// the connection ends. It is tried again if the peer can grow without an administrator.
 
 // sizeMismatch says why the size of a peer's volume keeps us from using it. The zero value means that the size fits.
 type sizeMismatch struct {

@@ -7,9 +7,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the core's part in making new space read as zeroes. The superblock has a limit beyond which the disk
-// offers no room, and the shell raises that limit when it has zeroed more. The volume never grows beyond an offer. So
-// zeroing cannot overwrite a write, and after a crash some room is merely zeroed again.
+// This file has the core's part in making new space read as zeroes, so that a grown volume shows no old contents of the
+// disk. A disk's room is the largest size that the volume could have on it. The superblock has a limit beyond which the
+// disk offers no room. The shell, the code that does the core's I/O, raises that limit when it has zeroed more. The
+// volume never grows beyond an offer. So zeroing cannot overwrite a write, and after a crash some room is merely zeroed
+// again.
 
 // ResizeLater answers a resize with Command.Zeroes that has to be repeated, mostly because a disk is still being zeroed.
 const ResizeLater = state.SSConcurrentStChg

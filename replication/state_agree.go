@@ -8,7 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has two nodes agree on a state change, in either dialect.
+// This file has two nodes agree on a state change, such as a promotion, a detach, an invalidate or a disconnect. In
+// DRBD 8.4's dialect a node asks its only peer (connection_dialect84.go). In DRBD 9's dialect the request becomes a
+// transaction of all nodes (state_transaction.go). Both ways begin in agree, and the node that is asked applies the
+// change in grant.
 
 // This part asks a peer to agree to a change of ours.
 
@@ -36,6 +39,7 @@ func (c *Core) askPeer(n *Connection, p *PeerDevice, w twopc.Request, then func(
 	a.send()
 }
 
+// send makes the request the outstanding one of its connection, and sends it in the connection's dialect.
 func (a agreement) send() {
 	a.n.pendingChange = &a
 	if a.n.usesTransactions() {

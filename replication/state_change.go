@@ -8,18 +8,27 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file makes each change of the resource's states, and records it for the log and for administrators.
+// This file makes each change of the resource's states: its role, the suspension of I/O, and the states of its
+// connections, disks and replication. Core, Connection, Device and PeerDevice have these states in their fields, and
+// resource.State is a copy of all of them on which a change is worked out. state_aftermath.go has the consequences of a
+// change.
+//
+// Each change is recorded twice. The trace, which goes into the log, has the states on which the core acts. The view
+// has them as DRBD would show them in status and events2, and consists of one object for the resource and for each
+// volume, connection and peer device.
 
-// request makes a state change. edit changes a copy of the states. request then corrects that copy to a
-// legal combination, installs it, records what has changed, and starts what follows from the change. The
-// caller has already checked that the change is allowed.
+// request makes a state change, and never refuses one: the caller has already checked that the change is allowed. edit
+// changes a copy of the states. request then corrects that copy to a legal combination, installs it, records what has
+// changed, and starts what follows from the change. The correction, Sanitize84, is named after its origin in DRBD 8.4,
+// and applies in both dialects and in clusters.
 //
 // Mirrors begin_state_change ... sanitize_state ... after_state_ch.
 func (c *Core) request(why string, edit func(*resource.State)) {
 	c.requestFor(state.CauseNone, why, edit)
 }
 
-// requestFor is request for a change whose cause somebody outside the core has to know.
+// requestFor is like request, and also puts a cause into the trace. Programs outside the core act on the cause, whereas
+// why is only for people.
 func (c *Core) requestFor(cause state.Cause, why string, edit func(*resource.State)) {
 	if c.changing {
 		panic("replication: a state change within another: " + why)
@@ -59,7 +68,8 @@ func (c *Core) followUp() {
 	c.settling = false
 }
 
-// state fills s with the present states, and with the other facts that the rules on states need.
+// state fills s with the present states, and with the other facts that package resource needs to check and correct a
+// change. That package explains each field.
 func (c *Core) state(s *resource.State) {
 	*s = resource.State{Role: c.role, Susp: c.susp, Volumes: s.Volumes[:0], WaitForData: c.waitsForData(), Resuming: c.resuming, Cluster: c.isCluster()}
 	for i, n := range c.connections() {
@@ -70,9 +80,10 @@ func (c *Core) state(s *resource.State) {
 		}
 	}
 	for _, d := range c.vols {
+		// Alone and PeerAlone are the states that an attach ends in if no peer is left to compare the disks.
 		v := resource.Volume{Disk: d.disk, Alone: d.negotiated, PeerAlone: d.negPeer, Leaving: d.leaving, Removing: d.removing, LeftOver: d.isLeftOver()}
 		if d.gens.Exposed() != d.gens.Current() {
-			v.Alone = state.Failed // Without a peer, the meta data decide only if they have the exposed generation.
+			v.Alone = state.Failed // The disk lacks the generation that applications see, so it is refused if the peer is lost.
 		}
 		for i, p := range d.peerDevices() {
 			if p != nil {
@@ -151,7 +162,9 @@ func (c *Core) trace(cause state.Cause, why string) {
 }
 
 // noteStates records the states as administrators see them, if Config.Report asks for that. It reads all of them, so it
-// also finds changes that request does not make, such as those of quorum.
+// also finds changes that request does not make, such as those of quorum. A change within Step is attributed to that
+// step's event. A change within Ready follows from all events of the batch, and is attributed to the last one that
+// changed something.
 func (c *Core) noteStates() {
 	if !c.cfg.Report {
 		return
@@ -207,7 +220,8 @@ func (n *Connection) object() history.Object {
 	return o
 }
 
-// shownState returns the state that DRBD would show for the connection. The log has the state that the core goes by.
+// shownState returns the state that DRBD would show for the connection. It may differ from n.state, on which the core
+// acts and which the log shows.
 func (n *Connection) shownState() state.Conn {
 	isClosed := n.state == state.BrokenPipe || n.state == state.NetworkFailure
 	switch {
@@ -216,12 +230,15 @@ func (n *Connection) shownState() state.Conn {
 	case !isClosed || !n.usesTransactions():
 		return n.state
 	case !n.link.joined:
-		return state.Connecting // We close the streams to repeat a handshake, and no connection has been lost by that.
+		return state.Connecting // The handshake had not ended, so administrators have not seen a connection that could be lost.
 	}
 	return state.NetworkFailure // DRBD 9 notices the end of the control stream before that of the data stream.
 }
 
-// object returns the states of the peer device as administrators see them.
+// object returns the states of the peer device as administrators see them. They differ from the core's states in four
+// cases. A resync that waits for its turn is shown as paused. A resync from us is shown as running until its end is
+// stored. A disk that a peer of a pair detaches is shown as Detaching, although the wire says Failed. And an absent
+// peer that has heard of our promotion through other nodes is shown as Outdated.
 func (p *PeerDevice) object() history.Object {
 	c, repl, disk := p.dev.c, p.replOrWaitingResync(), p.disk
 	switch {

@@ -12,8 +12,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file handles a P_STATE in a pair: it takes the states that the peer reports, and starts what follows
-// from them. A cluster handles that packet in cluster_member.go.
+// This file handles a P_STATE in a pair, which is two nodes under DRBD's rules. It takes the states that the peer
+// reports, and starts what follows from them. The first P_STATE of a connection, and one that follows an attach, also
+// runs the sync handshake, which compares the generations and picks the source of a resync. A cluster handles the
+// packet in cluster_member.go.
+//
+// As in DRBD, a variable named real is the peer's disk state with Negotiating replaced by the state that the disk will
+// get. To claim blocks is to take a bitmap UUID toward the peer, which makes us the source in the next handshake.
 
 // onState takes the peer's P_STATE. Mirrors receive_state of 8.4.
 func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
@@ -81,6 +86,9 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 			return nil
 		}
 		switch out.Action {
+		// The generations are equal, so the handshake starts no resync. But some dirty bits need one all the same:
+		// those of new space, of a verify and of a replayed activity log. For most of them one node changes its
+		// generations, and the nodes connect again.
 		case uuid.Stay:
 			if p.syncsGrowthInPlace() {
 				p.enterSync(w, role, real, next, out)

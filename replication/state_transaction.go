@@ -11,9 +11,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file runs our own transactions, and sends and receives the packets of all transactions. From protocol
-// level 110 on, a cluster agrees on a state change by a two-phase commit (package twopc): every node says
-// whether it would make the change, and then either all nodes make it or none does.
+// This file runs our own transactions, and sends and receives the packets of all transactions. From protocol level 110
+// on, a cluster agrees on a state change by a two-phase commit (package twopc): every node says whether it would make
+// the change, and then either all nodes make it or none does.
+//
+// The node that begins a transaction is its initiator. A vote also names the Primaries that the voter knows, and the
+// weak nodes: DRBD's term for those that do not get a Primary's writes. So each commit tells all nodes who is Primary.
+// state_transaction_vote.go has our part in the transactions of other nodes, and size_resize9.go has resizes.
 
 // transactions returns our twopc.Node, after updating its neighbours and its timeout.
 func (c *Core) transactions() *twopc.Node {

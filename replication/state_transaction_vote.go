@@ -8,7 +8,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file votes on the transactions of other nodes, and carries out their results.
+// This file votes on the transactions of other nodes, and carries out their results. A transaction is the two-phase
+// commit by which all nodes agree on a state change in DRBD 9's dialect (state_transaction.go). Package twopc calls
+// tryChange for each prepare. The vote Later means that we cast the real vote afterwards, with Decide, and Retry asks
+// the initiator to try again.
 
 // tryChange returns our vote on a change that another node has prepared.
 func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
@@ -184,9 +187,8 @@ func (n *Connection) peerLeftInOrder() {
 	n.leftPrimary(primary)
 }
 
-// leftPrimary outdates our disks if left is true, which means that a Primary goes on without us. Between two
-// urbd nodes that form a pair, callers pass false at every protocol level: there only a fencing policy
-// outdates a disk.
+// leftPrimary outdates our disks if left is true, which means that a Primary goes on without us. left is always false
+// in a pair of urbd nodes, where only a fencing policy outdates a disk here.
 func (n *Connection) leftPrimary(left bool) {
 	c := n.c
 	if !left || c.role == state.Primary {

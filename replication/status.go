@@ -18,7 +18,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file makes the snapshots of a core that status, events and metrics are built from.
+// This file makes the snapshots of a core that status, events and metrics are built from. Status has what drbdsetup
+// status shows, and most of its fields are named after DRBD's. VolumeFacts has what the commands health and may-stop
+// need in addition. The shell is the code around the core that does all I/O, and the record is the value by which the
+// nodes agree on their Primary.
 
 // Status is a snapshot of a core, for status, events and metrics. It shares
 // nothing with the core.
@@ -52,11 +55,11 @@ type DeviceStatus struct {
 	Read        uint64      // sectors
 	Written     uint64      // sectors
 	Used        uint64      // The sectors of Read and Written that applications on this node have asked for.
-	ALWrites    uint64
-	BMWrites    uint64
-	UpperPend   uint64 // Requests of ublk that are not answered yet.
-	LowerPend   uint64
-	LowerHangs  bool // The disk was given up, and still has I/O in flight.
+	ALWrites    uint64      // How many transactions of the activity log were written.
+	BMWrites    uint64      // How many pages of the bitmap were written.
+	UpperPend   uint64      // Requests of ublk that are not answered yet.
+	LowerPend   uint64      // I/Os in flight on the backing device.
+	LowerHangs  bool        // The disk was given up, and still has I/O in flight.
 	ALSuspended bool
 	CurrentUUID uint64
 	NoQuorum    bool   // Too few of the volume's nodes are connected.
@@ -83,8 +86,8 @@ type ConnStatus struct {
 	Release            release.Level // The level of the peer's release, or 0 if the peer is DRBD.
 	AnswersComparisons bool          // The peer takes part in scrubs and repairs.
 	Congested          bool
-	APInFlight         uint64 // sectors
-	RSInFlight         uint64
+	APInFlight         uint64 // Sectors of our writes that the peer has not reported stable.
+	RSInFlight         uint64 // Sectors that a resync or a verify has asked for, and has not got yet.
 	Devices            []PeerDeviceStatus
 
 	MetAsPrimary bool // The peer was Primary in its last handshake, which has not led to a connection.
@@ -97,22 +100,22 @@ type PeerDeviceStatus struct {
 	Disk       state.Disk
 	BitmapUUID uint64
 	Flags      uint32
-	Stable     bool // No other node writes to the peer.
-	Client     bool // The peer is meant to have no disk.
-	AftrISP    bool
-	LimitISP   bool // The resync is paused by CmdResyncLimit.
-	PeerISP    bool
-	UserISP    bool
+	Stable     bool   // No other node writes to the peer.
+	Client     bool   // The peer is meant to have no disk.
+	AftrISP    bool   // The resync is paused by resync-after.
+	LimitISP   bool   // The resync is paused by CmdResyncLimit.
+	PeerISP    bool   // The resync is paused by the peer.
+	UserISP    bool   // The resync is paused by pause-sync.
 	Sent       uint64 // sectors
 	Received   uint64
-	Pending    uint64
+	Pending    uint64 // Our requests that wait for the peer's ack.
 	Finished   uint64 // How many requests have ceased to be Pending.
-	Unacked    uint64
+	Unacked    uint64 // The peer's requests that we have not answered.
 	OutOfSync  uint64 // The sectors that a resync has to copy, plus OnlyFound.
 	RSTotal    uint64 // bits at the start of the resync
 	RSLeft     uint64
 	RSFailed   uint64
-	RSSame     uint64
+	RSSame     uint64 // bits whose blocks had equal checksums
 	OV         VerifyStatus
 	LastVerify VerifyOutcome
 	Started    int64  // When the resync started, in the time of Event.Now.

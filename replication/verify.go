@@ -13,16 +13,16 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file is online verify:
+// This file is online verify, which compares the disks of two nodes by the digests of their blocks. The node that got
+// the command is in the state VerifyS, and its peer in VerifyT:
 //
 //	VerifyS  P_OV_REQUEST  ->  VerifyT reads and digests its block
 //	         reads its own <-  P_OV_REPLY
 //	         P_OV_RESULT   ->
 //
-// The block is busy on both nodes from its request to its result: writes of
-// applications wait, so that both digests are of the same moment. A write of the
-// peer that was on its way is done before the block is read; the streams keep
-// the order that this needs. Two urbd nodes do this for ranges of blocks (verify_ranges.go).
+// The block is busy on both nodes from its request to its result: writes of applications wait, so that both digests are
+// of the same moment. A write of the peer that was on its way is done before the block is read; the streams keep the
+// order that this needs. Two urbd nodes do this for ranges of blocks (verify_ranges.go).
 
 // startVerify starts an online verify. If one is running, it only changes the sector at which that one
 // stops. Mirrors drbd_adm_start_ov.
@@ -62,8 +62,9 @@ func (p *PeerDevice) startVerify(cmd *Command) {
 	})
 }
 
-// hearVerifyAlg notes the verify-alg that the peer names in a handshake. Only a verify needs the same on both nodes, so
-// the connection goes on, as in DRBD 9.3.5. Older peers end it, and then our warning is all that says why on this node.
+// hearVerifyAlg notes the verify-alg that the peer names in a handshake. Only a verify needs the same algorithm on both
+// nodes, so the connection goes on, as in DRBD 9.3.5. An older peer ends the connection, and our warning is then the
+// only explanation on this node.
 func (n *Connection) hearVerifyAlg(alg string) {
 	didDiffer := n.verifyAlgDiffers()
 	n.session.PeerVerifiesBy(alg)
@@ -320,7 +321,7 @@ func (p *PeerDevice) verifyRefused(r *peerReq) {
 	p.skip(r)
 }
 
-// skip is unverified, and counts a single block as skipped.
+// skip ends a request without a comparison, as unverified does, and also counts a single block as skipped.
 func (p *PeerDevice) skip(r *peerReq) {
 	if !r.isRange() {
 		p.ov.Skip(r.span())

@@ -15,8 +15,13 @@ import (
 )
 
 // This file keeps the differences that a verify has found, the findings, from being copied in a direction that nobody
-// chose. A block that is left out of resyncs for that reason is called kept. Package findings owns that state and
-// explains it. With a peer that does not keep findings, a verify sets bits as DRBD does.
+// chose. A verify cannot tell which of two versions is right. With a dirty bit, the next resync would overwrite one of
+// them, so findings are stored in the superblock instead. A block is found toward the peer from which it differs. It is
+// kept if resyncs leave it out, which the other nodes also do for that block. A finding ends when the block is written
+// or found equal, or when an administrator chooses a side.
+//
+// Package findings owns that state and explains it. With a peer that does not keep findings, a verify sets bits as DRBD
+// does.
 
 // This part begins and ends findings.
 

@@ -7,7 +7,8 @@ import (
 )
 
 // This file makes a verify between two urbd nodes as fast as their disks. One request then covers a range of blocks. If
-// the range is not shown to be equal, neither node counts it, and VerifyS asks for its blocks one by one.
+// the range is not shown to be equal, neither node counts it, and VerifyS, the node that drives the verify (verify.go),
+// asks for its blocks one by one.
 
 // idOfUsedNode is the block id of a P_OV_REPLY from a node whose applications are active. VerifyS could not know of
 // their reads otherwise.
