@@ -2,6 +2,10 @@ package actlog
 
 import "github.com/urbd/urbd/replication/unit"
 
+// This file adds extents to the activity log before a write needs them, so that the write does not have to wait for a
+// transaction. MarkAhead fills unused slots with the neighbours of written extents. FollowStream runs ahead of
+// sequential writes, and Expect prepares for one write that is known to come.
+
 // RegionExtents is the size of the aligned regions that MarkAhead fills. One transaction can add a whole region of 256
 // MiB to the log.
 const RegionExtents = MaxUpdates

@@ -11,7 +11,9 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// This file attaches a volume's block device and its backing device, and detaches them.
+// This file gives a volume its two devices, and takes them away. The queue is the block device that applications use,
+// through ublk or NBD. The disk is the backing device. The daemon calls these methods from its own goroutines, and they
+// do their work on the engine's thread. A tag is one of the slots in which a queue delivers requests.
 
 const errnoIO = int32(unix.EIO)
 

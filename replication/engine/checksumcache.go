@@ -12,7 +12,9 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// This file shares the memory for stored checksums among the disks of all engines.
+// This file shares the memory for stored checksums among the disks of all engines. Each disk with checksums caches
+// blocks of its checksum area in a checksumMemory, and all of those count against the daemon's one ChecksumCache. A
+// disk may exceed its equal share until another disk cannot get its own.
 
 const (
 	scratchBlocks = 1 + 2*compare.QuestionBlocks

@@ -10,12 +10,14 @@ import (
 	"github.com/urbd/urbd/replication/compare"
 )
 
-// This file is the engine's part of a comparison of replicas (package compare). It passes the data in and out, and
-// computes digests in other goroutines.
+// This file is the engine's part of a comparison (package compare), in which all UpToDate disks read the same range at
+// the same point in the order of writes. Scrubs and repairs call Compare. A replacement is a comparison that also
+// overwrites the range with good data. The core never sees data, so the engine passes them in and out, and computes the
+// digests in other goroutines.
 
 // comparisonState is the engine's state for comparisons.
 type comparisonState struct {
-	turn    chan struct{}  // Has a token while a replacement is under way. All replacements share one tag.
+	turn    chan struct{}  // It holds a token while a replacement is under way, because all replacements share one request tag.
 	hashing sync.WaitGroup // The goroutines that read payload memory.
 
 	// These belong to the engine's thread.

@@ -12,7 +12,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file dials connections, and passes the events of their links to the core.
+// This file is the engine's side of a connection to a peer. When the core asks for a connection, a goroutine dials
+// until it has both TCP streams, data and control. The engine's thread then makes a Link from them, and passes the
+// link's packets and its end to the core as events. A link takes the buffers for payloads from the engine's pool, and
+// its data stream pauses while the pool or the core has no room.
 
 // conn is the engine's side of a connection. It is idle, is being dialed, or has a link.
 type conn struct {

@@ -6,7 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file carries the questions of a disk's Guard to the core, and the answers back.
+// This file connects a disk's checksum.Guard, which keeps the disk's stored checksums, with the core. A block is
+// unverified if its stored checksum cannot be trusted, as after a crash. The Guard asks the other disks about such a
+// block, and the core carries the question to the peers and the answer back.
 
 // Prospect implements checksum.Peers.
 func (s *storedChecksums) Prospect(d compare.Unverified) compare.Prospect {

@@ -13,7 +13,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file gathers the facts that explain the state of a resource.
+// This file gathers what status and health need beyond the core's states: how long requests and disks have been
+// waiting, what a peer said before its connection was refused, and whether a resync makes progress. The daemon calls
+// Examine and Status from its own goroutines.
 
 // An Examination is the state of a resource at one moment, with the facts that explain it.
 type Examination struct {
@@ -125,7 +127,7 @@ type peerInfo struct {
 	changed  map[uint16]unit.Sector
 	volumes  map[uint16]PeerVolumeInfo
 
-	returnsBy int64 // Until then the peer's next daemon is expected as Primary.
+	returnsBy int64 // Until this time the peer, a Primary whose daemon is being upgraded, is expected to return.
 	isLeaving bool  // The peer has announced its upgrade on the present connection.
 }
 

@@ -30,11 +30,11 @@ type hang struct {
 	commandTimeout int64 // The timeout while a command waits, or 0 if none waits.
 	checkedAt      int64 // When the operations in flight were last checked.
 
-	isReattaching bool // The disk was left behind before, and its attach has not been answered yet.
+	isReattaching bool // The disk is being attached again after the core left it behind (leftbehind.go).
 	wasLeftBehind bool // The disk was given up although no administrator and no option has asked for that.
 }
 
-// limit returns the shorter of the two limits, or 0 if there is none.
+// limit returns the shorter of timeout and commandTimeout, or 0 if neither is set.
 func (h *hang) limit() int64 {
 	if h.timeout == 0 || h.commandTimeout != 0 && h.commandTimeout < h.timeout {
 		return h.commandTimeout
@@ -43,7 +43,8 @@ func (h *hang) limit() int64 {
 }
 
 // abandonableDisk is a Disk that can be given up. Operations that the kernel does not have yet fail at once, and the
-// others end when the kernel ends them. GiveUp calls refers with the memory that these others use.
+// others end when the kernel ends them. GiveUp calls the callback refers for each of those others, with the memory that
+// it uses.
 type abandonableDisk interface {
 	GiveUp(refers func(id uint64, mem []byte))
 }

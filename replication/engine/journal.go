@@ -12,7 +12,11 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// This file has the request journal, which an engine leaves for its successor.
+// This file has the request journal, a mapped file in which an engine leaves notes for the engine that takes over after
+// a crash or an upgrade. ublk delivers the unanswered requests again, and the journal lets the next engine fail a
+// request that has already killed two engines. It also has a replication.Shown for each volume of a Primary: the data
+// generation that applications have seen, and what is known of their unflushed writes. The next engine needs that to
+// resume as Primary without serving older data.
 
 // RequestJournal is a mapped file that outlives an engine. Each request gets an entry before the core sees it, and the
 // entry is cleared when the request completes. So a new engine finds the requests that were in flight when its

@@ -6,7 +6,9 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// This file gives up a disk that the core leaves behind because it hangs, and supports its later reattach.
+// This file gives up a disk that the core leaves behind, and supports its later reattach. The core leaves a disk behind
+// when the disk hangs and the volume can go on with the peers' disks. No administrator has asked for that, so the
+// daemon attaches the disk again by itself. hang.go does the actual giving up.
 
 // leaveDisksBehind gives up the disks that the core names in its trace.
 func (e *Engine) leaveDisksBehind(trace []replication.Transition) {

@@ -8,7 +8,9 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// This file is the engine's loop.
+// This file is the engine's loop, which runs on the engine's own thread. Each turn runs what other goroutines have
+// posted, fires the timers, carries out the core's effects until there are none, and then sleeps in io_uring until
+// something completes. The handler of a completion fills in an event and calls step, which gives it to the core.
 
 // turn is one round of the loop. It does all pending work, waits for completions, and dispatches them.
 func (e *Engine) turn() {
@@ -136,9 +138,10 @@ func (e *Engine) settle() {
 	}
 }
 
-// carryOut starts the core's effects, unless the engine is stopping after a hand-over. The core takes that stop for the
-// loss of all peers. It would fail requests that the next engine can serve, begin a generation, or fence a healthy peer.
-// So such an engine ends as if it had been killed, and only notes a flush that fails meanwhile.
+// carryOut starts the core's effects, unless the engine is stopping after a hand-over to the next daemon. The core
+// takes that stop for the loss of all peers. It would fail requests that the next engine can serve, begin a generation,
+// or fence a healthy peer. Such an engine therefore ends as if it had been killed, and only notes a flush that fails
+// meanwhile.
 func (e *Engine) carryOut(fx *replication.Effects) {
 	switch {
 	case !e.stopping || !e.handsOver:

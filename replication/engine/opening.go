@@ -7,8 +7,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file opens a checksum region on all disks while the write that needs it waits for our activity log. A peer would
-// otherwise open the region only when the data arrive, and the write would also wait for the peer's label.
+// This file hides the latency of opening a checksum region. Before the first write to a region of 256 MiB, a disk with
+// stored checksums has to record on disk that the region is open, which means that its checksums may be stale. The
+// Primary does that while the write waits for the activity log, and sends its peers a note so that they do it too. A
+// peer would otherwise open the region only when the data arrive, and the write would have to wait for that.
 
 // TopicOpening is the first byte of the only note that engines handle themselves. The volume follows in two bytes, and
 // the offset in eight. The note is only an optimisation, and may be lost.

@@ -9,8 +9,11 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// This file delays a write of a resync until the crash-dirty blocks that it would change are saved (DiskIO.CrashDirty).
-// To the core that looks like a slow disk.
+// This file delays a write of a resync until the crash-dirty blocks that it would change are saved. A block is
+// crash-dirty if it is resynchronised only because its extent was in the activity log at a crash. If its two copies
+// differ, the source's may be the corrupt one, so the old content must not be lost. The engine reads the old blocks,
+// passes those that differ to Config.SaveOverwritten, and then lets the write go. To the core that looks like a slow
+// disk.
 
 // An Overwritten is a block that a resync is about to change.
 type Overwritten struct {

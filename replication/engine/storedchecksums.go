@@ -12,7 +12,11 @@ import (
 	"github.com/urbd/urbd/replication/checksum"
 )
 
-// This file puts a checksum.Guard between a volume and its disk. An operation keeps its entry in ios while the Guard has it.
+// This file puts a checksum.Guard between a volume and its disk. The Guard stores a checksum for each block that is
+// written, and verifies each block that is read. It does no I/O itself: storedChecksums is its Host, which issues the
+// I/O that the Guard asks for and takes its results. An operation keeps its entry in ios while the Guard has it. The
+// checksums count only while the superblock names their epoch, and the daemon stores that epoch around the exported
+// calls here.
 
 const (
 	// asked is set in the ID of a request that has no entry in ios, because the core knows nothing of it.
@@ -21,7 +25,7 @@ const (
 	mismatchReportInterval = int64(time.Second)
 )
 
-// ErrNoChecksums says that a volume has no disk that keeps sums.
+// ErrNoChecksums says that a volume has no disk with stored checksums.
 var ErrNoChecksums = errors.New("the volume has no disk with checksums")
 
 // storedChecksums is the Host of a disk's Guard.
@@ -124,7 +128,7 @@ func (e *Engine) SettleChecksums(ctx context.Context) error {
 	return err
 }
 
-// settle closes done when the Guard has settled, or is gone.
+// settle closes done when the Guard has written its cached checksums, or is gone.
 func (s *storedChecksums) settle(done chan struct{}) {
 	id := s.await(func(checksum.Result) { close(done) })
 	s.guard.Settle(func() { s.Finish(id, checksum.Result{}) })
@@ -149,7 +153,8 @@ func (e *Engine) AskChecksums(ctx context.Context, vol uint16, r checksum.Reques
 	return a.Result, err
 }
 
-// askChecksums is AskChecksums on the engine's thread. Unless it returns an error it calls then, perhaps at once.
+// askChecksums is AskChecksums on the engine's thread. Unless it returns an error, it runs the callback then, perhaps
+// at once.
 func (v *volume) askChecksums(r checksum.Request, then func(checksum.Result)) error {
 	s := v.checksums
 	if s == nil {
@@ -198,7 +203,7 @@ func (s *storedChecksums) Issue(part *checksum.IO) {
 	if part.IsOwn {
 		id = e.ios.get(io{vol: s.v, meta: true, findsHole: part.Kind == checksum.FindHole, checksums: s, begun: e.now})
 		e.watchForStranded()
-		if s.v.changes != nil && part.IsReplacement() { // It has a peer's copy.
+		if s.v.changes != nil && part.IsReplacement() { // The Guard repairs the block with a peer's copy.
 			s.v.changes.Add(int64(part.Off), int64(part.Bytes))
 		}
 	}

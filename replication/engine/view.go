@@ -12,8 +12,11 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the API of a view, which is a copy-on-write snapshot. viewkeep.go has what the engine's thread does for
-// it, and docs/internals/views.md says why the two together never give mixed data.
+// This file has the API of a view, which is a temporary copy-on-write snapshot of all volumes of a resource. Its owner,
+// such as a backup, reads the disks directly, and gets from the engine the old content of each block that is about to
+// be overwritten. The view's instant is the moment at which it was opened, and a grain is the unit, 4 KiB or more, in
+// which blocks are tracked. viewkeep.go has what the engine's thread does for a view, and docs/internals/views.md says
+// why the owner never gets mixed data.
 
 const (
 	maxViews  = 4
@@ -31,7 +34,7 @@ type ViewPlan struct {
 // before that block is overwritten for the first time. The owner reads all other blocks from the disks. The methods may
 // be called from any goroutine.
 type View struct {
-	Status  *replication.Status // It is of the view's instant, like Facts.
+	Status  *replication.Status // The status at the view's instant. Facts is from the same moment.
 	Facts   []replication.VolumeFacts
 	Volumes []*ViewVolume // They are in the order of the plan.
 
@@ -89,7 +92,8 @@ func (e *Engine) OpenView(plan []ViewPlan) (*View, error) {
 			next[i] = grains.New(p.Size)
 		}
 	}
-	// There is no timeout, because changes that nobody receives would be missing from the next set.
+	// There is no timeout. If the caller gave up, nobody would receive the ended set of changes, and the next set lacks
+	// them.
 	if err := e.runOnThread(context.Background(), func() error { return e.freeze(view, plan, next) }); err != nil {
 		return nil, errors.Join(err, memory.close())
 	}

@@ -7,8 +7,9 @@ import (
 	"github.com/urbd/urbd/replication/checksum"
 )
 
-// This file gives the owner of a view the stored checksums of the view's instant, because the owner's reads bypass the
-// Guard.
+// This file gives the owner of a view, a copy-on-write snapshot (view.go), the stored checksums as they were when the
+// view was opened. The owner reads the disk directly and bypasses the checksum.Guard, so it has to verify the blocks
+// itself.
 
 // probeFrom is the length from which a range is first probed for any checksum. Such a range is usually a hole.
 const probeFrom = 16 << 20
@@ -33,7 +34,7 @@ func (view *View) Checksums(index int, offset int64, length uint32) (checksums [
 	return checksums
 }
 
-// resolveUnverified backfills the checksums of the unverified blocks in a range, by comparing them with the other
+// resolveUnverified gives trusted checksums to the blocks of a range that have none, by comparing them with the other
 // disks.
 func (view *View) resolveUnverified(x *ViewVolume, from, end uint64) {
 	for region := from - from%checksum.RegionBytes; region < end; region += checksum.RegionBytes {

@@ -12,8 +12,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file delays a write until the open views have copied the blocks that it replaces. To the core that looks like a
-// slow disk. A view that would delay a write for long fails, and the write goes on.
+// This file delays a write until the open views, which are copy-on-write snapshots (view.go), have copied the blocks
+// that it replaces. effects.go calls holds before each write. The engine reads the old blocks into the view's memory,
+// hands them to the view's owner, and then gives the write to the disk. To the core that looks like a slow disk. A view
+// that would delay a write for long fails, and the write goes on.
 
 const (
 	// longestHold is far below the time after which the core takes a disk for hung.

@@ -5,7 +5,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file decides what follows when a disk may have lost its cache, or fails.
+// This file decides what follows when a disk may have lost its volatile write cache, or fails. A disk that was lost
+// with unflushed writes may have had a power cut, and can come back UpToDate without writes that were already answered.
+// Such a disk is called suspect. If applications go on with suspect disks only, their flushes have to fail (rule
+// LostCache). The core fills in a Caches at each change of the disk states, and a DiskError at each I/O error.
 
 // Caches describes one change of the disk states, as a node whose volume is in use sees it.
 type Caches struct {
@@ -54,7 +57,7 @@ type DiskError struct {
 	FlushFailed bool // A flush has failed since the attach.
 	Lacks       bool // The disk now lacks data that another one may have.
 	HasGoodPeer bool
-	Recorded    bool // The volume has a record.
+	Recorded    bool // The volume has a record, so the nodes agree on its generation by Paxos.
 }
 
 // KeepsDisk reports whether the disk stays in use. A failed flush counts as a power cut of the disk (rule FailedFlush).

@@ -9,8 +9,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the invariants of the lower layer that one node can check by itself. They hold whenever no rule has
-// anything left to do. The simulator checks them after each step.
+// This file has the invariants of a cluster that one node can check by itself. The core describes a volume and its
+// peers in a Volume, and the simulator calls Check after each step, when no rule has anything left to do. The messages
+// name the rules of docs/internals/protocol.md. A Primary leads when it has announced which data its applications see,
+// and a disk follows it when the disk has those data and gets its writes.
 
 // Volume describes a volume on a node of a cluster.
 type Volume struct {
@@ -32,7 +34,7 @@ type Volume struct {
 	PrimaryOutOfReach bool      // The cluster has a Primary that is not connected to the node.
 
 	Quorate   bool
-	Overtaken bool // A current voter knows that the data which applications see are stale.
+	Overtaken bool // A peer knows a newer generation than the one that applications see.
 	Minority  bool // The node and its peers are no majority of the record's voters.
 
 	Members []Member

@@ -5,7 +5,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has what a node remembers of the generations that were in use, whether or not it has a disk.
+// This file has what a node remembers of the generations that were in use, whether or not it has a disk. A tie-breaker
+// votes for quorum without having the data. It therefore remembers the newest generation, so that its vote cannot help
+// to promote a disk with an older one. A node with this knowledge is called a current voter.
 
 // CurrentVoter is a node's knowledge of the newest settled generation (rule CurrentVoters). It keeps a quorum with that
 // node from promoting a stale disk. A generation is settled when it is stable on all disks that follow the Primary

@@ -7,8 +7,12 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides the state of a disk. A disk is Outdated if it may lack answered writes. It is Consistent
-// while that is not known, or while another disk of its generation takes precedence.
+// This file decides the state of our own disk on a Secondary (EvaluateDisk, Survey), and the state that we give a
+// peer's disk (EvaluatePeerDisk). A disk is Outdated if it may lack answered writes. It is Consistent while that is not
+// known, or while another disk of its generation takes precedence.
+//
+// The facts come from the peers' status reports. A stamp is the version of a disk's data within their generation, and
+// equal stamps mean equal data. A disk follows a Primary if it has that Primary's data and gets its writes.
 
 // Secondary describes a Secondary whose disk is at least Outdated.
 type Secondary struct {
@@ -31,7 +35,7 @@ type Secondary struct {
 // Primary describes how a Secondary's disk relates to a connected Primary.
 type Primary struct {
 	Followed       bool // The disk followed a Primary until now.
-	HasStamps      bool // The Primary sends status reports, which would show a gap in its writes.
+	HasStamps      bool // The Primary runs urbd, so its stamps would show a gap in the writes that we got.
 	IsOneOfTwo     bool // Another Primary with data is connected too.
 	NamesPartner   bool // The Primary's last status report names another Primary, which may have been demoted since.
 	SameGeneration bool // The Primary's applications see the disk's generation.

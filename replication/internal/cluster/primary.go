@@ -6,7 +6,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides which peer's data a Primary without a good disk shows to its applications.
+// This file decides which peer's data a Primary without an UpToDate disk of its own shows to its applications (rule
+// AnnounceData). The core passes each connected disk to Choice.Consider, and acts on Choice.Outcome. The Primary then
+// announces the stamp of the chosen disk, which is the version of its data within their generation, and uses only the
+// disks that have the same data.
 
 // Candidate describes the disk of a peer.
 type Candidate struct {
@@ -67,16 +70,16 @@ func (c *Choice) Outcome(leads bool, stamp peerreport.Stamp, stage generation.St
 // Exposure describes the generation that a Primary's applications see.
 type Exposure struct {
 	Stage        generation.Stage
-	IsNext       bool // The Primary's last record counts, and names this generation only as Next.
+	IsNext       bool // The last committed record names this generation only as the next one.
 	HasData      bool // This Primary or a second one has announced data.
 	IsInReach    bool // A consistent disk in reach has this generation.
-	IsRemembered bool // A current voter calls the disks of the previous generation Outdated.
+	IsRemembered bool // A peer remembers this generation, and calls the disks of the previous one Outdated.
 }
 
 // GoesBack reports whether the Primary returns to the generation before the exposed one (rule AnnounceData). No write
-// has been answered in a generation that is only Next (rule ConfirmedWrites), and the disks that showed it may never
-// have stored it. A Primary that insisted on it would refuse current disks forever. While it is storing a generation of
-// its own, Lineage.NextStep decides this.
+// has been answered in a generation that the record names only as Next (rule ConfirmedWrites), and the disks that
+// showed it may never have stored it. A Primary that insisted on that generation would refuse current disks forever.
+// While the Primary is storing a generation of its own, generation.Tracker.NextStep decides this instead.
 func (e Exposure) GoesBack() bool {
 	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsRemembered && e.Stage != generation.Storing
 }

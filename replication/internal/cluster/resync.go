@@ -8,9 +8,13 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file has the exchange of offers. Each node that has data which a peer lacks offers a resync by sending its
-// bitmap; peerreport.ShouldResync says when that is so. The peer accepts one offer at a time and declines the others. Only
-// the target ends what was offered, so both nodes always know which resync a packet belongs to.
+// This file decides which resyncs begin in a cluster (rule ResyncOffers). Each node that has data which a peer lacks
+// offers a resync by sending its bitmap; peerreport.ShouldResync says when. The peer accepts one offer at a time by
+// replying with its own bitmap, and declines the others. Only the target ends what was offered, so both nodes always
+// know which resync a packet belongs to.
+//
+// A peer "trades offers" if it keeps to this exchange, as urbd does and kernel DRBD does not. Day 0 is the generation
+// that all new, zeroed disks of a volume share.
 
 // Source describes a peer that might give us a resync.
 type Source struct {
@@ -44,7 +48,7 @@ type UnstableSource struct {
 	IsNeededByRecord bool // Our disk is consistent, and the record relies on its generation.
 	HasBetter        bool // Another peer has a disk that is better than Outdated, or is newer than this peer's.
 	UndoesResync     bool // Our disk has a part of newer data than the peer's, from a resync that was interrupted.
-	HasPassed        bool // We have had a single pass since we lost the Primary.
+	HasPassed        bool // We have had one resync from such a source since we lost the Primary.
 }
 
 // Accepted reports whether we want a resync from the peer (rule ResyncOffers).
@@ -109,7 +113,8 @@ const (
 )
 
 // Answer returns what to do about an offer (rule ResyncOffers). We accept it if we have chosen the peer as our source.
-// A kernel takes a declined offer for a resync that has made us UpToDate, so it waits until that is true.
+// Kernel DRBD takes a declined offer for a resync that has made us UpToDate, so its offer is declined only when our
+// disk is UpToDate.
 func (o *Offer) Answer(ours state.Repl, disk state.Disk, tradesOffers bool) Answer {
 	switch {
 	case !o.Received || o.Replied:

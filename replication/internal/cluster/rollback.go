@@ -1,6 +1,8 @@
 package cluster
 
-// This file decides whether a disk was rolled back to an older image, and what becomes of such a disk.
+// This file decides whether a disk was rolled back to an older image, and what becomes of such a disk (rule
+// DiskRollback). The transactions of a disk's activity log are numbered, and the peers remember the highest number that
+// they have heard. A disk that lacks such a number was rolled back.
 
 // Counts says which sequence numbers a disk's activity log has had. The first transaction after an attach leaps ahead,
 // so the numbers between Found and First were skipped.
@@ -21,14 +23,14 @@ type Rollback struct {
 	HasGoodPrimary  bool // A Primary with a good disk is connected.
 }
 
-// KeepsState reports whether the generations choose the source of the full resync. Otherwise the disk becomes
-// Inconsistent (rule DiskRollback).
+// KeepsState reports whether the disk keeps its state, so that the generations choose the source of the full resync.
+// Otherwise the disk becomes Inconsistent.
 func (s Rollback) KeepsState() bool {
 	return s.InUse || s.PeerDiscards || s.OtherGeneration && !s.HasGoodPrimary
 }
 
-// KeepsConnection reports whether a connection stays up after the rollback was detected. The other connections are
-// dropped, because their handshakes relied on wrong data (rule DiskRollback).
+// KeepsConnection reports whether a connection stays up after the rollback was detected. foundUsOut says that this peer
+// has detected it. The other connections are dropped, because their handshakes relied on wrong data.
 func (s Rollback) KeepsConnection(replicates, foundUsOut bool) bool {
 	return s.InUse && replicates && !foundUsOut
 }

@@ -6,7 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file keeps the generations from forking when one of two Primaries is lost.
+// This file keeps the data generations from forking when one of two Primaries is lost (rule DualPrimaryData). Proposal
+// lets a node finish a change of generation that the lost Primary had announced. Survivor decides how the remaining
+// Primary brings the disks back to one version of the data. A stamp names such a version within a generation.
 
 // Proposal is the generation that one of two Primaries has last announced as its next one (rule DualPrimaryData).
 //
@@ -52,14 +54,14 @@ type Survivor struct {
 	HasGoodDisk  bool
 	Waiting      bool // It is waiting for its servers to lose the other Primary too.
 	TimeIsUp     bool // The end of that wait has come.
-	ServersTaken bool // A server still takes the writes of a Primary that this one cannot reach.
-	HasStray     bool // A peer follows this Primary alone, but has a stamp of its own.
+	ServersTaken bool // A server still takes the writes of a Primary that the survivor cannot reach.
+	HasStray     bool // A peer follows the survivor alone, but has a stamp of its own. It is called a stray.
 }
 
 // Recovery is what a survivor does next.
 type Recovery uint8
 
-// Requests wait during the recoveries from AwaitServers on.
+// These are the results of Survivor.Next. Requests wait during AwaitServers and all that follow it.
 const (
 	Proceed      Recovery = iota
 	Restamp               // Its own disk gets a new stamp, and so becomes the source of all others.

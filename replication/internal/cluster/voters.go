@@ -7,7 +7,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file decides how each node is counted for quorum. Package quorum does the counting.
+// This file decides how each node is counted for quorum. OwnVote, Voter and Departure feed DRBD's count, which package
+// quorum carries out (rule QuorumCount). A volume with a record, the Paxos agreement on its Primary, also needs a
+// majority of that record's voters. Electorate says which voters to drop, so that this majority does not stop a Primary
+// that DRBD's count lets go on.
 
 // OwnVote returns how our own node is counted (rule QuorumCount). client says that it is meant to have no disk. Such a
 // node counts as a client as soon as it begins to detach, because its disk would otherwise raise the minimum redundancy

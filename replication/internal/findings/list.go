@@ -9,6 +9,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file has the list of the differences that a verify has found on one disk. A range is found toward a peer whose
+// disk differs there. It is kept toward a peer if the resync after a crash may skip it, because our disk has not been
+// written there since. The core adds ranges during a verify, and calls Write before it writes to the disk. store.go
+// puts the list into the superblock.
+
 // List has the findings of one disk. The zero value is an empty list.
 type List struct {
 	runs runs
@@ -44,8 +49,9 @@ func (l *List) Add(from, end unit.Sector, foundWith, keptToward nodes.Set) {
 	})
 }
 
-// Write is called before a range of our disk is written, and ends its findings. If mayBegin is false, they have not
-// ended yet, and the write must ask again after the next EndStore. If changed is true, the list must be stored.
+// Write is called before a range of our disk is written, and ends its findings. If mayBegin is false, the superblock
+// may still call the range kept, and the write must ask again after the next EndStore. If changed is true, the list
+// must be stored.
 func (l *List) Write(from, end unit.Sector) (mayBegin, changed bool) {
 	if l.stored.anyIn(from, end, run.isKept) || l.storing.anyIn(from, end, run.isKept) {
 		return false, l.Release(from, end, ^nodes.Set(0))

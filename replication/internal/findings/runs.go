@@ -9,7 +9,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the sorted ranges of which a list consists.
+// This file has the sorted sector ranges in which a List keeps the differences that a verify has found between our disk
+// and the peers' disks. Each range has two sets of peers. It is found toward the peers whose disk differs there. It is
+// kept toward the peers for which the resync after a crash may skip it, because our disk has not been written there
+// since the verify. The package comment has the rules.
 
 // End lies behind the last sector of every volume.
 const End unit.Sector = 1 << 48
@@ -18,12 +21,12 @@ const End unit.Sector = 1 << 48
 type run struct {
 	from, end   unit.Sector
 	found, kept nodes.Set
-	flush       uint64 // The number of the flush after which kept may be stored.
+	flush       uint64 // kept may be stored only when the flush with this number has made the data stable.
 }
 
 func (r run) isKept() bool { return r.kept != 0 }
 
-// runs are in ascending order and do not overlap. Each is found or kept toward some peer.
+// runs are in ascending order and do not overlap. In each run, found or kept is not empty.
 type runs []run
 
 // bounds returns the indices of the runs that overlap a range.

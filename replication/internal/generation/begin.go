@@ -6,7 +6,11 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file has the two ways in which a generation begins.
+// This file has the two ways in which a Primary begins a new data generation, which is a new current UUID. A pair of
+// nodes begins it at once, as DRBD does. A cluster begins it in stages: the core asks Tracker.NextStep (steps.go) what
+// to do, and calls the method of that name here. The exposed generation is the one in which this node reads and writes.
+// Tracker.seen is the previous one while the new one is not stable yet, and Tracker.unseen is a generation that was
+// begun and taken back.
 
 // In a pair, a generation begins at once.
 
@@ -72,7 +76,8 @@ func (l *Tracker) Ask(proposal uint64) {
 // Proposed returns the generation that the peers are told as our next one, or 0.
 func (l *Tracker) Proposed() uint64 { return l.proposed }
 
-// Draw carries out the step Draw, in which gen is proposed to the record.
+// Draw carries out the step Draw: the random UUID gen is proposed as the next generation of the record, on which the
+// nodes agree by Paxos.
 func (l *Tracker) Draw(gen uint64) {
 	l.mustBeIn("a generation drawn for the record", Asking, Asking)
 	l.drawn = gen
@@ -95,13 +100,15 @@ func (l *Tracker) EnterSuccessor(next uint64) {
 	l.seen, l.unseen, l.exposed = l.exposed, 0, next
 }
 
-// AskCurrentVoters carries out the step AskCurrentVoters. The generation is stable, so applications may be shown it.
+// AskCurrentVoters carries out the step AskCurrentVoters, in which all peers are told of the generation. It is stable,
+// so applications may be shown it.
 func (l *Tracker) AskCurrentVoters() {
 	l.mustBeIn("a question to the current voters", Storing, Storing)
 	l.stage, l.seen = Informing, 0
 }
 
-// End carries out one of the steps that end an attempt. line is the Line of our stamp.
+// End carries out one of the steps that end an attempt. line is the Line of our peerreport.Stamp, which identifies our
+// sequence of writes.
 func (l *Tracker) End(step Step, line uint64) {
 	l.mustBeIn("the end of an attempt", Wanted, Informing)
 	switch step {

@@ -1,8 +1,9 @@
 package generation
 
-// This file lists every event that makes a new generation due, and every event that makes it unnecessary. A generation
-// is due when a node that will not get the next write may have the present generation. It is begun only when that write
-// arrives.
+// This file lists every event that makes a new data generation (a new current UUID) due, and every event that makes it
+// unnecessary. A generation is due when a node that will not get the next write may have the present generation,
+// because equal UUIDs would then hide the difference. It is begun only when that write arrives. The record, which some
+// events mention, is the value by which the nodes of a cluster agree on the Primary and its next generation.
 
 // IsDue reports whether a new generation has to begin before the next write is answered.
 func (l *Tracker) IsDue() bool { return l.isDue }
@@ -22,14 +23,14 @@ func (l *Tracker) PeerJoinedWithOurData() { l.isDue = true }
 func (l *Tracker) PeerLostWhileSuspended() { l.isDue = true }
 
 // PartnerLost notes that the connection to another Primary has ended under a record. That node may meanwhile take other
-// disks to a generation that we have drawn.
+// disks to a generation that we have proposed.
 func (l *Tracker) PartnerLost() { l.isDue = true }
 
 // OwnDiskLost notes that the disk of a Primary is no longer UpToDate.
 func (l *Tracker) OwnDiskLost() { l.isDue = true }
 
 // SuccessorRecorded notes that the record names a next generation from an earlier attempt. Another disk may have that
-// one too, and would miss the next write (rule AgreeFirst).
+// generation too, and would miss the next write (rule AgreeFirst).
 func (l *Tracker) SuccessorRecorded() { l.isDue = true }
 
 // AdminAsked notes new-current-uuid on a Primary with a record, which has to agree on the generation first (rule
@@ -63,8 +64,8 @@ func (l *Tracker) PeersReturned() { l.isDue = false }
 // PrimaryGaveUp notes that the Primary of a pair gives up its role while the peer has all answered writes.
 func (l *Tracker) PrimaryGaveUp() { l.isDue = false }
 
-// AdminGenerationStored notes that a generation is stable which an administrator has begun, and which no other node has
-// seen. It serves as the one that was due.
+// AdminGenerationStored notes that a generation which an administrator has begun is stable, and that no other node has
+// seen it. It replaces the generation that was due.
 func (l *Tracker) AdminGenerationStored() { l.isDue = l.isDue && l.stage != Idle }
 
 // TakeDue reports whether the generation of a pair was put off, and ends that. The caller begins one if the peer still

@@ -5,8 +5,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file remembers what our disk had when we gave it up, and what it or a pair's peer has missed. Generations alone
-// cannot show that, because a node without a disk stores none.
+// This file remembers, in memory, what our disk had when it failed or was detached, and which writes it or the peer of
+// a pair has missed. The generations (UUIDs) alone cannot show that, because a node without a disk stores none. The
+// core reports the events through the methods here, and asks when the disk is attached again, or meets the peer in a
+// handshake.
 
 type lostDisk struct {
 	lacksWrites  bool     // Our disk may lack writes that were completed without it, or that a flush vouched for after it had lost its cache.

@@ -1,6 +1,9 @@
 package generation
 
-// This file decides the steps by which a Primary of a cluster begins a generation. begin.go takes them.
+// This file decides the steps by which a Primary of a cluster begins a new data generation (rule NewGeneration). The
+// Primary asks whether its peers are still there, has the nodes agree on the new UUID if the volume has a record
+// (package record), stores the UUID on all disks that get its writes, and tells the remaining peers. Writes wait
+// meanwhile. The core calls NextStep, and the methods in begin.go take the steps.
 
 // Stage is how far the beginning of a new generation has got.
 type Stage uint8
@@ -22,15 +25,15 @@ type Cluster struct {
 	// These fields count before the generation has begun.
 	AnyLacks      bool // Some node is not known to get all writes.
 	MustPropose   bool // There is a second Primary, and the peers have not heard which generation we will begin.
-	AwaitsRecord  bool // No record that counts names the next generation yet (rule AgreeFirst).
-	HasDrawn      bool // We have drawn a generation for that record.
+	AwaitsRecord  bool // No committed record names the next generation yet (rule AgreeFirst).
+	HasDrawn      bool // We have chosen a random UUID for that record.
 	AwaitsAnswers bool // A peer has yet to answer, or the other Primary goes first.
 
 	// These fields count afterwards.
 	Stable              bool // The generation is on stable storage on our disk and on all followers.
 	OnGoodDisk          bool // Our disk or a peer's is UpToDate.
 	NeedsCurrentVoters  bool // The quorum may rest on a node that does not follow us, or a record has to name the generation.
-	AwaitsCurrentVoters bool // Such a node has yet to answer, or that record does not count yet (rule ConfirmedWrites).
+	AwaitsCurrentVoters bool // Such a node has yet to answer, or that record is not committed yet.
 	HasSuccessor        bool // The record already names the generation after it, and no other Primary is going to begin that.
 }
 
@@ -41,7 +44,7 @@ type Step uint8
 const (
 	Wait             Step = iota
 	Ask                   // It asks all peers for a new status report.
-	Draw                  // It draws a generation for the record.
+	Draw                  // It chooses a random UUID, and proposes it for the record.
 	Begin                 // It begins the generation.
 	AskCurrentVoters      // It tells all peers that the generation is settled.
 	Cancel                // No new generation is needed any more.

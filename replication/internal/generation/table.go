@@ -156,8 +156,8 @@ func (o *own) Any(of nodes.Set, holds func(g *uuid.Gen) bool) (found bool) {
 	return found
 }
 
-// Claim gives a peer a bitmap UUID although the peer has our generation, so that bits which are set toward
-// it lead to a resync.
+// Claim gives a peer a bitmap UUID although the peer has our generation, so that bits which are set toward it lead to a
+// resync. Such a bitmap UUID is called a claim.
 func (t *table) Claim(peer int, v uint64) {
 	t.CountBitsSince(peer, v)
 	t.claims[peer] = t.Toward(peer).Bitmap
@@ -169,9 +169,9 @@ func (t *table) Claimed(g *uuid.Gen) bool {
 	return g.Bitmap != 0 && slices.Contains(t.claims[:], g.Bitmap)
 }
 
-// HasOurs reports whether a peer has our generation, so that a new generation must begin before the peer
-// misses a write. That is so unless a resync is unfinished. After a restart a claim is no longer recognised,
-// and looks like an unfinished resync.
+// HasOurs reports whether a peer has our generation, so that a new generation must begin before the peer misses a
+// write. g is our generations toward that peer. The peer has ours unless a bitmap UUID shows an unfinished resync.
+// After a restart a claim is no longer recognised, and looks like an unfinished resync.
 func (t *table) HasOurs(g *uuid.Gen) bool { return g.Bitmap == 0 || t.Claimed(g) }
 
 // begin starts a generation of our own that the peers in lacking will not have. A peer that already lacks an

@@ -15,7 +15,7 @@ type Tracker struct {
 	seen     uint64 // While a new generation is being stored: the generation that applications saw before.
 	unseen   uint64 // A generation in which no application saw data, because its disk was lost while it began.
 	proposed uint64 // The generation that we have announced as our next one while we ask the peers, or 0.
-	drawn    uint64 // The generation that was drawn for the record in this attempt, or 0.
+	drawn    uint64 // The generation that we have proposed for the record (package record) in this attempt, or 0.
 	last     ownGeneration
 
 	lost lostDisk

@@ -6,7 +6,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file tracks the decisions that a kernel makes without announcing them.
+// This file tracks the decisions that a kernel makes without announcing them. A kernel, in this package, is a peer that
+// runs kernel DRBD 9. It compares generations when certain packets arrive, and expects us to reach the same result at
+// the same moment. The core passes each P_STATE and P_UUIDS110 of such a peer to the functions here, which say whether
+// a comparison is due. The Mirror keeps the result until the resync begins.
 
 // Direction is the direction of a resync between us and the peer.
 type Direction uint8
@@ -25,7 +28,7 @@ type Mirror struct {
 
 	suspicions
 
-	stale            bool // The kernel decided on FromPeer before we got the data from another node.
+	stale            bool // The kernel has decided on FromPeer, but another node has given us those data since.
 	lostItsPrimary   bool // The kernel's disk is Consistent only because it has lost its Primary.
 	knowsWeAreStable bool // The kernel knows that no other node is changing our data.
 }
@@ -105,8 +108,8 @@ func (a Announcement) Writers() nodes.Set {
 	return a.NodeMask
 }
 
-// NamesShown reports whether the packet's current UUID is the generation that the kernel's applications see.
-// That of an Inconsistent disk is not, unless it has been taken from a resync source or from a skipped sync.
+// NamesShown reports whether the packet's current UUID is the generation that the kernel's applications see. The UUID
+// of an Inconsistent disk is not, unless the disk has taken it from a resync source or from a skipped sync.
 func (a Announcement) NamesShown() bool {
 	return a.Flags&wire.UUIDFlagInconsistent == 0 || a.Flags&(wire.UUIDFlagSyncTarget|wire.UUIDFlagSkipInitialSync) != 0
 }
@@ -129,9 +132,9 @@ func (a Announcement) Comparison(atRest bool) Comparison {
 	return ByGenerations
 }
 
-// Reconcile chooses the direction of a resync with a kernel of our generation after both nodes have lost a
-// Primary. The node that got further in that Primary's writes is the source. It reports whether both got
-// equally far. Dagtags may wrap around.
+// Reconcile chooses the direction of a resync with a kernel of our generation after both nodes have lost a Primary. A
+// dagtag is DRBD's position in that Primary's stream of writes, and may wrap around. The node that got further is the
+// source. Reconcile reports whether both got equally far.
 func (m *Mirror) Reconcile(ourDagtag, itsDagtag uint64) (equal bool) {
 	more := int64(ourDagtag - itsDagtag)
 	if more > 0 {

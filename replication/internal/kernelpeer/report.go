@@ -9,8 +9,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file builds a status report on behalf of a kernel. It also has the resync rules that replace those which compare
-// stamps.
+// This file builds a status report on behalf of a peer that runs kernel DRBD, which sends none. The cluster's rules
+// work on status reports (package peerreport), so they can then treat that peer like any other. A kernel has no stamp,
+// the version by which urbd nodes compare disks within one generation. This file therefore also has the resync rules
+// that replace those which compare stamps.
 
 // Observed is what a peer has said about a volume in DRBD's own packets.
 type Observed struct {

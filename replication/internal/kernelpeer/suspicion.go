@@ -6,7 +6,13 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file decides when two UpToDate disks of one generation may differ, and which way the blocks are copied then.
+// This file decides when our disk and that of a peer with kernel DRBD may differ although both are UpToDate in one
+// generation, and which way the blocks are copied then. That happens mostly after a third node has resynchronised one
+// of the two disks. Two urbd nodes would compare their stamps, but a kernel has none, so we can only suspect it.
+//
+// A suspicion ends in one of three ways. The source of our resync confirms that the kernel is equal, by naming it in a
+// P_PEERS_IN_SYNC. Or the kernel and we get the same Primary's writes for a while (NoteFollowing). Or we request a
+// resync of the marked blocks (Remedy).
 
 // suspicions is the part of a Mirror that these decisions need. Times are in ns.
 type suspicions struct {
@@ -19,7 +25,7 @@ type suspicions struct {
 	lapses    bool      // If that source stays UpToDate until notBefore, our suspicion ends without a confirmation.
 
 	// These describe the last resync from the kernel.
-	wasAgreed bool      // A node has asked for it. It does not follow from a comparison of the disks.
+	wasAgreed bool      // A node has requested it, as opposed to a resync that follows from a comparison of the disks.
 	named     nodes.Set // The nodes that the kernel has named in P_PEERS_IN_SYNC.
 
 	trustAt         int64 // When our suspicion ends if the kernel and we go on following one Primary, or 0.
@@ -111,7 +117,8 @@ func (m *Mirror) AgreeToBeTarget() { m.wasAgreed = true }
 // BeginTarget notes that a resync from the kernel begins.
 func (m *Mirror) BeginTarget() { m.named = 0 }
 
-// HearInSync takes the nodes of a P_PEERS_IN_SYNC. self is our own node. A kernel names it when it has dropped bits toward us.
+// HearInSync takes the nodes that a P_PEERS_IN_SYNC calls equal. self is our own node, which a kernel names when it has
+// dropped its bits toward us.
 func (m *Mirror) HearInSync(same, self nodes.Set) {
 	m.named |= same
 	m.hasBits = m.hasBits && same&self == 0
@@ -153,7 +160,7 @@ type Suspicion uint8
 const (
 	NoSuspicion        Suspicion = iota
 	SuspectUnlessNamed           // We equal the third disk if the source does, and the source confirms that.
-	SuspectForAWhile             // The source may not confirm, but it passes on its own blocks. We do so only if the source is lost.
+	SuspectForAWhile             // The source may not confirm, but resyncs the third disk itself. We step in only if it is lost.
 	SuspectAnyway
 )
 

@@ -8,7 +8,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file puts our decisions into the flags and state words that make a kernel act on them.
+// This file puts our decisions into the flags and state words that make a peer with kernel DRBD act on them. Such a
+// peer, called a kernel here, knows none of urbd's own packets. The core calls these functions when it builds a
+// P_UUIDS110 or a P_STATE for it.
 
 // These flags go into a P_UUIDS110.
 const (

@@ -11,7 +11,11 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file defines stamps and status reports, and the rules that compare two of them.
+// This file defines the status report that the nodes of a cluster send each other about a volume, and the rules that
+// compare two reports: whether the disks are equal, and which one may resync the other. A generation is a DRBD current
+// UUID. A stamp is the version of a disk's data within their generation. A Primary leads when it has announced which
+// data its applications see, and a disk follows when it has those data and gets the Primary's writes. A single pass is
+// a resync from a disk whose Primary the target cannot reach, so the target stays Inconsistent.
 
 // Rank says which of two disks of one generation is trusted more.
 type Rank uint8
@@ -109,12 +113,12 @@ type Report struct {
 	Shown       uint64 // The generation that applications see.
 	Size        unit.Sector
 	Stamp       Stamp
-	TrackedUpTo uint64    // Up to this position the sender knows which other nodes have the writes.
+	TrackedUpTo uint64    // Up to this position of Stamp, the sender knows which other nodes have the writes.
 	Writers     nodes.Set // The Primaries that write to the sender, which may include the sender.
-	Serial      uint32    // Grows whenever the receiver's earlier answers no longer count.
+	Serial      uint32    // The sender raises it when the receiver's earlier answers no longer count.
 	Echo        uint32    // The last Serial that the sender has got from the receiver.
-	// The generation that one of two Primaries is about to begin. From a Secondary: the generation that a
-	// lost Primary was about to begin.
+	// Next is the generation that one of two Primaries is about to begin. In a Secondary's report it is the generation
+	// that a lost Primary was about to begin.
 	Next uint64
 
 	// Superseded is the receiver's generation if the sender knows that the cluster has gone on from it,
@@ -226,8 +230,8 @@ func WrittenAlone(source, target *Report) bool {
 	return source.Is(Follows) && source.Writers != 0 && target.Writers == 0
 }
 
-// Confirms reports whether target wants a resync from source only to have it confirmed that their disks are
-// equal. If both want that, neither gets it.
+// Confirms reports whether target wants a resync from source only as a confirmation that their disks are equal. If both
+// want one, neither gets it.
 func Confirms(source, target *Report) bool {
 	return target.Says(Rechecks) && source.Says(KnowsFlags) && !source.Says(Rechecks) && HaveEqualData(source, target) && CanMakeEqual(source, target)
 }

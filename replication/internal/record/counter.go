@@ -1,11 +1,10 @@
 package record
 
-// This file detects a vote that was rolled back to an older copy, as by the snapshot of a machine (rule VoteCounter).
-// Such a vote has forgotten promises and records that other nodes rely on, but still has the identity under which it
-// made them.
-//
-// So a vote has a counter. A node reports the counter only after it has stored it, and the peers store the highest
-// value that they have heard. A node that reports less than a peer has seen has lost its vote (rule VoterIdentity).
+// This file detects a vote, a node's stored Paxos state, that was rolled back to an older copy, as by the snapshot of a
+// machine (rule VoteCounter). Such a vote has forgotten promises and records that other nodes rely on, but still has
+// the identity under which it made them. Each vote therefore has a counter. A node reports the counter only after it
+// has stored it, and the peers store the highest value that they have heard. A node that reports less than a peer has
+// seen treats its vote as lost, and takes a new identity.
 
 // Counter is the highest count that has been seen of a vote. The zero Counter means that none has.
 type Counter struct {
@@ -111,7 +110,7 @@ func (n *Node) compareCounters(peer int, r *Report) (isRolledBack bool) {
 	return false
 }
 
-// lists reports whether the vote with the given identity counts in the record, as a voter or as a stand-in.
+// lists reports whether the record names the vote with the given identity, as a voter or as a stand-in (standin.go).
 func (r *Record) lists(node int, id Identity) bool {
 	return id != 0 && (r.Identities[node] == id || r.StandIn.Identity == id)
 }

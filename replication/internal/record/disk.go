@@ -2,25 +2,28 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file verifies a node's vote against its own disk. The two lie on different storage, so either can be rolled back
-// without the other (rules EndOfRecord and OldVote).
+// This file verifies a node's vote against its own disk. The vote is the node's stored copy of the record, which names
+// the Primary and the current data generation. Vote and disk lie on different storage, so either can be rolled back to
+// a snapshot without the other. A disk that is older than the vote remembers may lead to the end of the record (rule
+// EndOfRecord, end.go). A vote that is older than the disk is not trusted for the time being (rule OldVote). Node.Step
+// calls followDisk to find both cases.
 
 // Disk is what a vote remembers of its node's disk. The zero Disk stands for a disk that the vote has never seen.
 type Disk struct {
 	Gen   uint64    // The disk has had this generation on stable storage.
 	Among nodes.Set // The nodes that were meant to have a disk at that time, and those whose disk may still be needed.
-	Apart nodes.Set // DiskFacts.Apart while this node was the only voter. It is empty at other times.
+	Apart nodes.Set // The nodes that were known to be behind, if this node was the only voter. Otherwise it is empty.
 }
 
 // DiskFacts describe the disk that is attached now.
 type DiskFacts struct {
 	Gen uint64 // Its generation on stable storage, or 0 if no disk is attached.
 
-	IsNew              bool // That generation has no ancestor.
-	DescendsFromRecord bool // It descends from the Gen of the newest record.
-	DescendsFromVote   bool // It descends from the Gen of Node.Remembered.
+	IsNew              bool // Gen has no ancestor, so the meta data are new.
+	DescendsFromRecord bool // Gen descends from the Gen of the newest record.
+	DescendsFromVote   bool // Gen descends from the Gen of Node.Remembered.
 
-	IsSuspect bool // It was restored from an image, and an absent disk may have later writes (rule DiskRollback).
+	IsSuspect bool // The disk was restored from an image, and an absent disk may have later writes.
 
 	Alike nodes.Set // The connected nodes whose disk has that generation, this one included.
 	Apart nodes.Set // The nodes that the meta data call Outdated, or behind that generation.
@@ -31,7 +34,7 @@ type DiskFacts struct {
 // ownDisk is what the rules have found out about the attached disk. It ends with the detach.
 type ownDisk struct {
 	attachedIn uint64 // The generation with which the disk was attached.
-	hasMet     bool   // By then the disk had met a node from which the vote believes it to be apart.
+	hasMet     bool   // Before the attach the disk had met a node that the vote still lists in Disk.Apart.
 
 	// startsOver is true if the disk was rolled back, and all disks that the vote remembers are attached in the same
 	// generation. An administrator has then removed all data that the record names from this node.
@@ -67,7 +70,7 @@ func (n *Node) followDisk(f *Facts) {
 		own.startsOver = IsMajority(d.Alike, n.newest.Voters) // At most one voter is a tie-breaker.
 	case n.diskWasRolledBack(d):
 		own.startsOver = n.vote.Disk.Among&^d.Alike == 0
-	case own.hasMet: // The suspicion has to outlast a restart.
+	case own.hasMet: // The vote's Disk stays unchanged, so that the mismatch is found again after a restart.
 	case d.Gen != n.newest.Next: // The record that takes Next as its Gen is stored anyway, so this costs no write.
 		among := f.Disks
 		if !n.IsCurrent(d.Gen, d.DescendsFromRecord) || !n.HasMajority(f.Members) {

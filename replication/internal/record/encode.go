@@ -8,7 +8,8 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file encodes and decodes reports and votes. All numbers are big-endian. In both, the fields about two Primaries
+// This file encodes and decodes the two things that leave memory: a Report, which is sent to a peer as the packet
+// P_VOTE, and a Vote, which is stored in a file. All numbers are big-endian. In both, the fields about two Primaries
 // come after the others.
 
 // ReportSize is the size of a P_VOTE.

@@ -2,7 +2,8 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file says what a node without a record knows from the reports of its peers. No rule of the record depends on it.
+// This file says what a node knows from its peers' reports while the volume has no record yet. To found a record is to
+// make the first one. No safety rule depends on these functions.
 
 // IsBeingFounded reports whether we have promised a term to a peer that still asks for it, in order to make a first record.
 func (n *Node) IsBeingFounded() bool {

@@ -2,8 +2,10 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file keeps a Primary that has been replaced from answering reads (rules ReadLease, RestartDelay and
-// SecondLease).
+// This file keeps a Primary that has been replaced from answering reads with stale data (rule ReadLease). A lease is a
+// voter's guarantee that it helps no other node to become Primary for one second. The Primary asks for leases in its
+// reports, and answers a read only while it has them from a majority of the voters. Each node has both sides: it grants
+// leases, and as Primary it collects them. With two Primaries, each has a lease of its own (rule SecondLease).
 
 const (
 	// Lease is the time in nanoseconds for which a voter that has granted a lease promises no other node a term.
@@ -19,6 +21,7 @@ type grant struct {
 	number uint32 // The last request that we have granted.
 }
 
+// lease has the leases that this node has granted, and the one that it collects as Primary.
 type lease struct {
 	toOwner  grant // The lease of the owner of the term that we have promised.
 	toSecond grant // The lease of the second Primary in that term.
@@ -26,7 +29,7 @@ type lease struct {
 	ask        uint32 // The number of our own last request, or 0.
 	asks       uint32 // How many requests we have made.
 	askedAt    int64
-	grants     nodes.Set // These peers have granted it.
+	grants     nodes.Set // The peers that have granted the request ask.
 	validUntil int64
 }
 
@@ -58,8 +61,9 @@ func (n *Node) endLease(now int64) {
 	}
 }
 
-// grantLease answers the requests of the Primaries that we follow. The promise has to be stable first, and
-// for a second Primary the record too, because they say after a restart who may hold a lease.
+// grantLease answers the lease requests of the Primaries that we follow. Our promise of their term has to be on stable
+// storage first, and for a second Primary the record too, because after a restart only these two tell us who may still
+// hold a lease.
 func (n *Node) grantLease(now int64) {
 	if n.store.stable.promised != n.vote.Promised {
 		return
@@ -92,7 +96,7 @@ func (n *Node) dropLease() {
 	l.ask, l.askedAt, l.grants, l.validUntil = 0, 0, 0, 0
 }
 
-// collectLease makes the lease valid when a majority has granted it. It counts from the time of the request.
+// collectLease makes the lease valid when a majority has granted it. The lease runs from the time of the request.
 func (n *Node) collectLease() {
 	if l := &n.lease; l.ask != 0 && n.formMajority(&n.newest, l.grants|nodes.Of(n.self)) {
 		l.validUntil = l.askedAt + leaseUsed

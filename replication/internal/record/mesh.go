@@ -2,6 +2,10 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
+// This file compares the configurations that the peers have reported. A node's mesh is the set of nodes in its
+// configuration, itself included. The first record of a volume needs all nodes to be connected, and to have the same
+// mesh (rule FirstRecord).
+
 // ConfiguredOn returns the nodes that one of the given peers has in its configuration. A peer that has not
 // reported its configuration may have any node in it.
 func (n *Node) ConfiguredOn(peers nodes.Set) (set nodes.Set) {

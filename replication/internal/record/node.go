@@ -2,7 +2,11 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file has the state of a node, and the step that applies all rules to it.
+// This file has the state of one node in the Paxos agreement on a volume's record, the value that names the Primary,
+// the voters and the current data generation. The core passes the peers' reports to Hear and its own situation to Step.
+// It then sends what ReportTo returns, and stores what ToStore returns. Every node is an acceptor (voter.go), and a
+// node that owns a term, which is a Paxos ballot, is also the proposer (owner.go). The package comment in record.go
+// explains the terms.
 
 // Node is one node's part in the agreement about one volume.
 type Node struct {
@@ -35,7 +39,7 @@ type peers struct {
 	serve        nodes.Set // They are Primary, or about to be.
 	free         nodes.Set // They would promise us a term.
 	broken       nodes.Set // They cannot store their vote.
-	startOver    nodes.Set // Their disk was rolled back like all others.
+	startOver    nodes.Set // Their disk was rolled back to the same generation as all other disks.
 	incarnations [maxNodes]uint64
 	identities   [maxNodes]Identity
 	claims       [maxNodes]Term
@@ -61,8 +65,9 @@ type Facts struct {
 	AllowsRecord bool      // The options allow records.
 	Mesh         nodes.Set // All configured nodes, this one included.
 
-	// Shown is the generation that applications see. It is 0 unless that generation is current (rule CurrentData), and
-	// stable on all disks that get the writes. Of a Secondary it is the generation of all disks, or 0.
+	// Shown is the generation that applications see. It is 0 unless that generation has every answered write (rule
+	// CurrentData), and is stable on all disks that get the writes. On a Secondary it is the generation that all disks
+	// have, or 0 if they differ.
 	Shown uint64
 	Fresh uint64 // A generation to begin after Shown, or 0.
 
@@ -205,7 +210,8 @@ func (n *Node) formMajority(r *Record, set nodes.Set) bool {
 	return IsMajority(n.votesIn(r, set)|n.standsIn(r, set), r.Voters)
 }
 
-// working returns this node and the given peers, without those whose vote cannot be relied on.
+// working returns this node and the given peers, without those that have not reported, cannot store their vote, or
+// abstain.
 func (n *Node) working(members nodes.Set) nodes.Set {
 	return with(members&n.peers.heard&^n.peers.broken, n.self, !n.store.broken && !n.abstains())
 }

@@ -2,8 +2,13 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file has the owner of a term, which is the proposer of Paxos: how it is elected, what it proposes, and what it
-// may then do.
+// This file has the proposer of Paxos. A term is a ballot, and its owner is the only node that may propose records in
+// it. A node claims a term in order to become Primary, or as a Secondary in order to bring the list of voters up to
+// date. When a majority of the voters have promised the term, the owner proposes one record after the other, each with
+// one change. A record counts, or is committed, when a majority have stored it.
+//
+// Node.Step drives all this through followWish and own. The functions from Elected on tell the core what a Primary may
+// do under the records that count.
 
 // owner is the state of a node that asks for a term, or owns one.
 type owner struct {
@@ -16,7 +21,7 @@ type owner struct {
 
 	promised nodes.Set // These peers have our term on stable storage.
 	accepted nodes.Set // These have our last record on stable storage.
-	loyal    nodes.Set // These follow us (rule Loyalty).
+	loyal    nodes.Set // These follow us: while connected to us, they promise no other node a term.
 
 	counted      counted
 	backoffUntil int64 // A Secondary that has lost its term asks for no other before this time.
@@ -28,8 +33,9 @@ type former struct {
 	pairing         Pairing
 }
 
-// counted has the relevant fields of the last record of our term that we know to be committed. A second Primary
-// maintains it too, as well as the set of loyal peers.
+// counted has the relevant fields of the last record of our term that we know to be committed. is says that there is
+// such a record, and primary that it names us as Primary. A second Primary maintains counted too, as well as
+// owner.loyal.
 type counted struct {
 	is        bool
 	number    uint32
@@ -65,8 +71,9 @@ func (n *Node) nameSelf(r *Record, wish Wish) {
 	r.Primary, n.pair.restarted, n.pair.yieldsUntil = uint8(n.self), false, 0
 }
 
-// withdraw takes back a promotion that has not come about, so that the former Primary may go on (rule Withdrawal). The
-// record need not count: what it says is true, whoever hears of it.
+// withdraw takes back a promotion that has not come about, so that the former Primary may go on (rule Withdrawal). It
+// publishes a record that names the former Primary again. That record is true even if it is never committed, so no
+// majority is awaited.
 func (n *Node) withdraw() {
 	if o := &n.owner; o.isPromoting && n.newest.Term == o.claim {
 		r := n.newest
@@ -119,7 +126,8 @@ func (n *Node) Replaced() bool {
 	return n.InForce() && last != n.self && last != Nobody && !n.isStillSecond() && n.obeys(ruleReplacedPrimary)
 }
 
-// mayFound reports whether all configured nodes are there, and could keep a first record (rule FirstRecord).
+// mayFound reports whether a first record could be made: all configured nodes are connected, have the same nodes
+// configured, allow a record and can store their votes (rule FirstRecord).
 func (n *Node) mayFound(f *Facts) bool {
 	all := nodes.Of(n.self)
 	for rest := f.Members &^ n.peers.broken; rest != 0; rest &= rest - 1 {
@@ -164,6 +172,7 @@ func (n *Node) own(f *Facts) {
 	}
 }
 
+// wantsTerm reports whether the node has a reason to claim a term.
 func (n *Node) wantsTerm(f *Facts) bool {
 	switch o := &n.owner; {
 	case o.serves:
@@ -175,7 +184,7 @@ func (n *Node) wantsTerm(f *Facts) bool {
 	case f.Wish == Maintain:
 		return n.mayMaintain(f)
 	}
-	return n.mayTakeOver() && n.HasMajority(f.Members) // Otherwise it would yield again as soon as it has won.
+	return n.mayTakeOver() && n.HasMajority(f.Members) // Without a majority the node would give the term up as soon as it has won it.
 }
 
 // couldWin is the pre-vote. It keeps a node from disturbing the others with a term that they would refuse (rule
@@ -213,6 +222,7 @@ func (n *Node) proposeFirst(f *Facts) {
 	n.propose(r)
 }
 
+// propose makes r the newest record and accepts it in our own vote. The next reports carry it to the peers.
 func (n *Node) propose(r Record) {
 	n.setNewest(&r)
 	n.vote.Record = r
@@ -229,7 +239,8 @@ func (n *Node) lastCounts() bool {
 	return n.formMajority(r, accepted) || accepted != 0 && !n.obeys(ruleMajorityCommit)
 }
 
-// proposeNext proposes one change, if any is due. The record before it counts (rule OneAtATime).
+// proposeNext proposes one change, if any is due. The caller has checked that the previous record is committed (rule
+// OneAtATime).
 func (n *Node) proposeNext(f *Facts) {
 	r := n.newest
 	stable, fresh := n.generations(f)
@@ -249,8 +260,8 @@ func (n *Node) proposeNext(f *Facts) {
 	n.propose(r)
 }
 
-// Elected reports whether a record counts that names this node as Primary, in a term that it still owns,
-// or in which it works as the second Primary.
+// Elected reports whether a committed record names this node as Primary, in a term that the node still owns, or in
+// which it works as the second Primary.
 func (n *Node) Elected() bool { return n.serves() && n.owner.counted.primary && !n.lacksPartner() }
 
 func (n *Node) serves() bool { return n.owner.serves || n.pair.beside != 0 }
@@ -264,7 +275,8 @@ func (n *Node) IsCurrent(gen uint64, descends bool) bool {
 	return !n.InForce() || n.newest.Names(gen) || descends || !n.obeys(ruleCurrentData)
 }
 
-// Successor returns the generation that the Primary may begin after gen, or 0 if there is none yet (rule AgreeFirst).
+// Successor returns the generation that the Primary may begin after gen, or 0 if no committed record names one yet
+// (rule AgreeFirst).
 func (n *Node) Successor(gen uint64) uint64 {
 	if c := &n.owner.counted; n.Elected() && c.gen == gen && n.newest.Gen == gen && n.newest.Next == c.next {
 		return c.next
@@ -272,7 +284,8 @@ func (n *Node) Successor(gen uint64) uint64 {
 	return 0
 }
 
-// Confirms reports whether a record counts that names gen as its generation, and no successor (rule ConfirmedWrites).
+// Confirms reports whether writes may be answered in the generation gen. That needs a committed record which names gen,
+// and no successor (rule ConfirmedWrites).
 func (n *Node) Confirms(gen uint64) bool {
 	c := &n.owner.counted
 	return n.Elected() && (c.gen == gen && c.next == 0 || !n.obeys(ruleConfirmedWrites))
@@ -303,7 +316,7 @@ func (n *Node) Awaited() nodes.Set {
 	}
 }
 
-// Settled reports whether the node has nothing to propose, and its last record counts.
+// Settled reports whether the node has nothing to propose, and its last record is committed.
 func (n *Node) Settled(f *Facts) bool {
 	_, due := n.voterToChange(f)
 	if f.Wish < BecomePrimary {

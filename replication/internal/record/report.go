@@ -6,6 +6,11 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
+// This file has the only message of the Paxos agreement on a volume's record. A Report carries the sender's whole
+// state, and so serves as prepare, promise, accept and accepted at once. The core sends what ReportTo returns as the
+// packet P_VOTE, and passes what it receives to Hear. A Report is unrelated to the status report of package peerreport,
+// which describes a disk.
+
 // Report is the only message. A node sends it to a peer whenever some of it has changed. Each report
 // replaces the one before it, so a receiver may skip reports.
 type Report struct {
@@ -33,7 +38,7 @@ type Report struct {
 	Stays    bool // The sender is Primary, or was so until its daemon was replaced, and has not been replaced.
 	Joins    bool // It wants to work in the receiver's term.
 	IsSecond bool // It works in the term of another node.
-	Counts   bool // It has proposed Newest, and that record counts.
+	Counts   bool // It has proposed Newest, and that record is committed.
 	Consent  Consent
 
 	// These are about votes that were rolled back (rule VoteCounter).
@@ -118,7 +123,7 @@ func (n *Node) adoptNewer(r *Report) {
 	isOurs := !n.InForce() || theirs.Incarnation == n.newest.Incarnation
 	if theirs.Exists() && theirs.Incarnation != n.vote.Ended && isOurs && n.newest.before(theirs.Position) {
 		n.setNewest(theirs)
-		n.pair.ours = Consent{} // It was about the record before.
+		n.pair.ours = Consent{} // Our consent referred to the previous record.
 	}
 }
 

@@ -3,8 +3,12 @@ package record
 import "github.com/urbd/urbd/replication/internal/nodes"
 
 // This file lets two nodes be Primary at the same time, as in a live migration ("Two Primaries" in
-// docs/internals/protocol.md). One of them owns the term and proposes all records. The other, the second Primary, works
-// in that term for as long as the two are connected. Whichever of them goes on without the other needs a new term.
+// docs/internals/protocol.md). One of them, the owner, holds the term (the Paxos ballot) and proposes all records. The
+// other, the second Primary, works in that term for as long as the two are connected. Each is the other's partner. If
+// they lose each other, both stop, and the one that goes on needs a new term, so at most one does (rule Separation).
+//
+// In this file, pair means the two Primaries, and not a resource of two nodes. A host is a Primary beside which this
+// node wants to work.
 
 // Pairing says whether a record has a second Primary.
 type Pairing uint8
@@ -33,7 +37,7 @@ type pair struct {
 	unmet nodes.Set // The peers that had reported in the last step, but did not replicate with us.
 
 	beside Term    // We are the second Primary, and work in this term.
-	left   Term    // The last term in which we have ceased to be the second Primary.
+	left   Term    // The last term that we have left as the second Primary.
 	ours   Consent // What we tell the owner.
 
 	// restarted is true from the start of the daemon until the node is Primary. Such a node may have been
@@ -112,8 +116,8 @@ func (n *Node) hosts() nodes.Set {
 	return 0
 }
 
-// joins reports whether this node wants to work in the peer's term. It never does so twice in one term,
-// because the voters' reports do not say for which time they are meant.
+// joins reports whether this node wants to work in the peer's term. It never joins one term twice, because the voters'
+// reports would not show whether they refer to the first time or the second.
 func (n *Node) joins(peer int) bool {
 	return n.hosts().Has(peer) && (n.pair.left == 0 || n.peers.claims[peer] != n.pair.left)
 }
@@ -171,7 +175,7 @@ func (n *Node) separate() {
 	}
 }
 
-// followPartner has the owner give up its term if the second Primary has gone, or works in it no more.
+// followPartner makes the owner give up its term if the second Primary has gone, or no longer works in that term.
 func (n *Node) followPartner(now int64) {
 	p, r := &n.pair, &n.newest
 	if now >= p.yieldsUntil {
@@ -194,7 +198,8 @@ func (n *Node) yields(f *Facts) bool {
 	return n.partner() != 0 && (n.pair.restarted || !n.HasMajority(f.Members))
 }
 
-// mayTakeOver reports whether a Primary that yields may ask for a term all the same.
+// mayTakeOver reports whether a Primary that yields may ask for a term all the same, because its partner does not serve
+// as Primary. After a restart it first waits for yieldAfterRestart, unless the partner has been demoted.
 func (n *Node) mayTakeOver() bool {
 	partner := n.partner()
 	isDemoted := partner&n.peers.heard&^n.pair.stay != 0
@@ -284,7 +289,8 @@ func (n *Node) loyalSecond() int {
 	return Nobody
 }
 
-// hearPair takes what a report says about two Primaries. The node has learnt the report's record already.
+// hearPair takes what a report says about two Primaries. The caller has already adopted the report's record, if it is
+// newer.
 func (n *Node) hearPair(peer int, r *Report) {
 	p := &n.pair
 	p.stay, p.join, p.count = with(p.stay, peer, r.Stays), with(p.join, peer, r.Joins), with(p.count, peer, r.Counts)

@@ -2,9 +2,10 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file implements rule StandIn. A change between three voters and one passes through a record with two voters,
-// which needs both. If one of them failed at that moment, the volume would be worse off than before. So the third node
-// stands in for that voter. This is a joint majority: it needs the voter that stays alone, and a majority of the three.
+// This file implements rule StandIn. The voters, whose majority a record needs, change by one node at a time. A change
+// between three voters and one therefore passes through a record with two voters, whose majority needs both. If one of
+// them failed at that moment, the volume would be worse off than before. So the third node stands in for one of the
+// two: a majority then consists of the voter that will be, or was, the only one, and either of the other two nodes.
 
 // StandIn is a node that is no voter, and counts in the place of one of two voters. The zero value names none.
 type StandIn struct {

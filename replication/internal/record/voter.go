@@ -1,6 +1,9 @@
 package record
 
-// This file has the acceptor of Paxos, which every node is: it promises terms, accepts records, and stores both.
+// This file has the acceptor of Paxos, which every node is. It promises terms (ballots), accepts records, and keeps
+// both in its Vote, which the caller writes to stable storage (ToStore, Stored). Unlike in plain Paxos, a node refuses
+// a new term while it is loyal to a Primary, which means connected to the Primary whose term it has promised, and while
+// a lease that it has granted is running (lease.go).
 
 // summary has the fields of a Vote that show whether it has changed.
 type summary struct {

@@ -2,8 +2,10 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file chooses the voters: the nodes that are meant to have a disk, and one tie-breaker if the number of those is
-// even. Any choice is safe, as long as one voter changes at a time (rule OneVoterChange).
+// This file chooses the voters, whose majority a record needs. They are the nodes that are meant to have a disk, and
+// one diskless tie-breaker if the number of those is even. The owner of the term calls changeVoters when it has no
+// other change to propose. Any choice is safe, as long as one voter changes at a time, because the old and the new
+// majorities then overlap (rule OneVoterChange).
 
 // firstVoters returns the voters of a first record.
 func firstVoters(f *Facts) nodes.Set {
@@ -21,7 +23,8 @@ func (n *Node) enrol(r *Record, set nodes.Set) {
 	}
 }
 
-// voterToChange returns the node that is to become a voter next, or to cease to be one.
+// voterToChange returns the node that is to become a voter next, or to cease to be one. It skips a change after which
+// the connected voters would be no majority.
 func (n *Node) voterToChange(f *Facts) (node int, due bool) {
 	voters, here := n.newest.Voters, n.working(f.Members)
 	present := n.votesIn(&n.newest, here)
@@ -38,7 +41,8 @@ func (n *Node) voterToChange(f *Facts) (node int, due bool) {
 		replaceable = ties &^ present
 	}
 	if f.Wish == Maintain {
-		// The next node to maintain the voters may have another configuration, and add us again. That would never end.
+		// We do not drop ourselves. The next node to maintain the voters may have another configuration and add us
+		// again, and the changes would never end.
 		replaceable &^= nodes.Of(n.self)
 	}
 	if absent := replaceable &^ present; absent != 0 {

@@ -2,8 +2,10 @@ package resource
 
 import "github.com/urbd/urbd/replication/state"
 
-// This file decides which changes are allowed, from the states alone. The State may be the present one, or a
-// copy in which a change is tried. The arguments vol and conn are indices into State.Volumes and State.Conns.
+// This file decides from the states alone whether a change such as a promotion, a detach or a verify is allowed, and
+// returns DRBD's SS_ code. The May functions check our own commands, and the PeerMay functions a peer's requests. The
+// State may be the present one, or a copy in which a change is tried. The arguments vol and conn are indices into
+// State.Volumes and State.Conns.
 
 // InUse reports whether the node is Primary, or is about to resume as the Primary whose engine died.
 func (s *State) InUse() bool { return s.Role == state.Primary || s.Resuming }

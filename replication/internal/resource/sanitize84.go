@@ -2,8 +2,10 @@ package resource
 
 import "github.com/urbd/urbd/replication/state"
 
-// This file corrects a changed State so that its parts fit together. sanitizecluster.go has what differs in a
-// cluster.
+// This file corrects a changed State so that its parts fit together: a lost connection ends its resync, a resync limits
+// the states of both disks, and so on. The core calls Sanitize84 for every change, at every protocol level. The name
+// only says that the rules come from DRBD 8.4. A pair is a resource of two nodes that decide as in DRBD, and
+// sanitizecluster.go has what differs in a cluster.
 
 // Sanitize84 corrects the states so that they fit together. was is the state before the change. Mirrors
 // sanitize_state of 8.4.

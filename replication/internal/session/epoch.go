@@ -1,6 +1,8 @@
 package session
 
-// This file follows the epochs that a connection sends. Mirrors drbd_connection.send. Their numbers wrap around.
+// This file follows the write epochs that a connection sends. An epoch is a group of writes that the peer may carry out
+// in any order. A P_BARRIER closes it, and the peer acknowledges the barrier when the writes are stable. Epoch numbers
+// wrap around. Mirrors drbd_connection.send.
 
 type sending struct {
 	hasWritten bool
@@ -51,7 +53,7 @@ func (s *Session) Lags(current uint32) bool {
 	return s.sending.hasWritten && s.sending.epoch != current
 }
 
-// OwesBarrier reports whether it has sent writes in that other epoch.
+// OwesBarrier reports whether the connection lags, and has sent writes in the epoch that it is still in.
 func (s *Session) OwesBarrier(current uint32) bool { return s.Lags(current) && s.sending.writes > 0 }
 
 // CatchUp takes a connection that lags to the current epoch.
@@ -78,7 +80,8 @@ func (s *Session) DelayBarrier(until int64) int64 {
 // HurryBarrier keeps an owed barrier from waiting beyond the given time.
 func (s *Session) HurryBarrier(until int64) { s.sending.until = min(s.DelayBarrier(until), until) }
 
-// FlushAnswered notes that an application's flush has been answered without the peer, which owes barrier acks.
+// FlushAnswered notes that an application's flush has been answered without waiting for the peer, which has yet to
+// acknowledge its barriers.
 func (s *Session) FlushAnswered() { s.sending.owesFlush, s.sending.flushEpoch = true, s.sending.epoch }
 
 // OwesFlush reports whether the peer has yet to make the epochs before such a flush stable.

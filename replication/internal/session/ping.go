@@ -82,8 +82,8 @@ func (p *pings) sendAt(at int64) {
 	p.newestAt, p.heard = at, 0
 }
 
-// Await registers then, which NextWaiter returns when the round trip of the last Ping is over. If the session ends
-// first, then is dropped.
+// Await registers the callback then, which NextWaiter returns when the round trip of the last Ping is over. If the
+// session ends first, the callback is dropped.
 func (s *Session) Await(then func()) {
 	p := &s.pings
 	ping := p.sent

@@ -21,12 +21,12 @@ const (
 type watch struct {
 	progressAt int64 // Since when the oldest request that waits for the peer may have waited.
 
-	leaseAskedAt   int64 // When the peer last asked for a lease, which it does while applications read.
+	leaseAskedAt   int64 // When the peer last asked for a read lease, which a Primary does while applications read.
 	sparedSince    int64 // The start of the last silence in which quorum needed the peer at its early deadline.
 	shortenedSince int64 // The start of the last silence in which ShortenDeadline was called.
 	peerLeaves     bool
 
-	conflictAt    int64 // When the status reported a conflict in an epoch that it has not yet reported as stable, or 0.
+	conflictAt    int64 // When the peer reported a write conflict in an epoch that it has not yet reported as stable, or 0.
 	conflictEpoch uint32
 }
 
@@ -43,7 +43,8 @@ func (s *Session) LeaseAsked(now int64) { s.watch.leaseAskedAt = now }
 // AbsenceAnnounced notes that the peer's daemon is about to be replaced.
 func (s *Session) AbsenceAnnounced() { s.watch.peerLeaves = true }
 
-// ExpectsAbsence reports whether the peer has announced that. Its silence is then no sign of its death.
+// ExpectsAbsence reports whether the peer has announced that its daemon is being replaced. Its silence is then no sign
+// of its death.
 func (s *Session) ExpectsAbsence() bool { return s.watch.peerLeaves }
 
 // SuspicionDue returns when the fast failure detection pings the peer early, or 0 if nothing depends on that peer.

@@ -6,8 +6,10 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file keeps the sequence number of the disk's activity log. Peers remember it, and so detect a disk that was
-// rolled back to an older image (rule DiskRollback).
+// This file keeps the sequence number of the disk's activity log, which consists of a random ID of the disk and a count
+// of the log's transactions. Peers remember the highest number that they have heard, and so detect a disk that was
+// rolled back to an older image (rule DiskRollback). After each attach the count leaps far ahead, so that a disk which
+// is written after a rollback does not pass through the lost counts again.
 
 // alSeqLeap exceeds the number of transactions that a disk stores between an attach and a detach.
 const alSeqLeap = 1 << 36
@@ -32,7 +34,7 @@ type alSeq struct {
 // an attach does, so that a disk that is written after a rollback does not reach its lost counts again.
 func (s *Store) NeedsRandom() bool { return s.alSeq.latest.Disk != 0 && s.alSeq.first == 0 }
 
-// count returns the sequence number of the next transaction.
+// count advances the sequence number for the next transaction, and returns it.
 func (t *alSeq) count(random uint64) actlog.Seq {
 	switch {
 	case t.latest.Disk == 0:

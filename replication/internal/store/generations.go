@@ -6,8 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file has the generations in the superblock. The volume keeps its own and those toward its configured peers, and
-// hands them over for each write. Only the superblock has the long history, and the entries of all other nodes.
+// This file copies the data generations (UUIDs) between the volume and the superblock. The volume keeps its current
+// UUID and the bitmap UUIDs toward its configured peers, and hands them over for each write of the superblock. Only the
+// superblock has the long history, and the entries of all other nodes.
 
 // Generations are those that the volume keeps.
 type Generations struct {

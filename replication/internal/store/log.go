@@ -73,11 +73,11 @@ func (s *Store) WantLog(wanted, inUse LogOptions) (begins bool) {
 }
 
 // SaveLog stores everything that the present log protects, so that the log can be replaced. It then ends the change,
-// and passes the options that were last asked for to then.
+// and calls the callback then with the options that were last asked for.
 //
 // After a crash, the log would have covered bits that are only in memory, and data in a volatile cache. Under
-// al-updates no, a full resync would have covered them. So SaveLog writes the bitmap and flushes the data. The first
-// transaction of the new log, or the superblock, makes the bitmap stable.
+// al-updates no, a full resync would have covered them. SaveLog therefore writes the bitmap and flushes the data. The
+// first transaction of the new log, or the superblock, makes the bitmap stable.
 func (s *Store) SaveLog(then func(ok bool, wanted LogOptions)) {
 	s.WriteBitmap(nil)
 	s.FlushData(func(ok bool) {

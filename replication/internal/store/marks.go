@@ -10,8 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file reads and changes the bitmap. A change is in memory only, until WriteBitmap or until its extent leaves the
-// activity log.
+// This file reads and changes the out-of-sync bitmap, which has one slot of bits for each other disk. To mark a block
+// is to set its bit. A change is in memory only, until WriteBitmap is called or the block's extent leaves the activity
+// log. The bitmap takes its memory from a reserve that is refilled in the background. If the reserve runs out, the
+// bitmap marks coarsely: it sets more bits than were asked for, which needs no memory.
 
 // Marks shows the bits of one slot. It cannot change them.
 type Marks struct {
@@ -90,16 +92,16 @@ func (s *Store) UnmarkAll(slot int) {
 	s.bm.ClearAll(slot)
 }
 
-// MakeRoom gets memory for further bits. A caller needs it between runs that follow each other faster than the
-// bitmap's reserve is refilled.
+// MakeRoom refills the bitmap's reserve of memory at once. A caller that marks many ranges in a row calls it between
+// them, so that the bitmap need not mark coarsely.
 func (s *Store) MakeRoom() { s.bm.MakeRoom() }
 
-// OweFullSync sets all bits of a node's slot, and calls then when they are stable. A flag in the superblock is set
-// meanwhile, so that the next attach repeats this after a crash. Mirrors drbd_bmio_set_n_write.
+// OweFullSync sets all bits of a node's slot, and runs the callback then when the bits are stable. A flag in the
+// superblock is set meanwhile, so that the next attach repeats this after a crash. Mirrors drbd_bmio_set_n_write.
 func (s *Store) OweFullSync(node, slot int, then func(ok bool)) {
 	s.MarkAll(slot)
 	s.OweFullSyncLater(node)
-	s.findings.Release(0, findings.End, nodes.Of(node)) // One of the disks may not be the one that was verified.
+	s.findings.Release(0, findings.End, nodes.Of(node)) // A disk may have been replaced since the last verify, so the resync must skip none of its findings.
 	s.Sync(nil)
 	s.WriteBitmap(func(ok bool) {
 		if !ok {
@@ -123,7 +125,8 @@ func (s *Store) OwesFullSync(node int) bool { return s.super.Peers[node].Flags&m
 // Shortages counts the changes for which the bitmap had no memory, and marked coarsely.
 func (s *Store) Shortages() uint64 { return s.bm.Shortages() }
 
-// CoarseMarksQueued notes that a write of the bitmap is queued which has not begun, so it will have all present bits.
+// CoarseMarksQueued notes that a write of the bitmap has been queued. That write has not begun, so it will include all
+// coarse marks so far.
 func (s *Store) CoarseMarksQueued() {
 	if s.IsOpen() {
 		s.savedShortages = s.bm.Shortages()

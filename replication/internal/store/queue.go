@@ -5,7 +5,10 @@ import (
 	"slices"
 )
 
-// This file queues the jobs. writer.go runs them.
+// This file queues the jobs on a disk's meta data: writes of the superblock and of the bitmap, and flushes of the data.
+// The core adds a job with a method such as Sync, and passes a callback named then, which runs when the job has ended.
+// One job runs at a time, and writer.go runs them. Transactions of the activity log are not queued here, and go before
+// all jobs.
 
 const (
 	pageSize   = 4096
@@ -83,8 +86,8 @@ func (s *Store) ReplacePages(pages []byte) {
 	s.queue.pages = pages
 }
 
-// Sync queues a write of the superblock. then, if not nil, is called when the superblock is stable, or the write has
-// failed.
+// Sync queues a write of the superblock. The callback then, if not nil, runs when the superblock is stable, or the
+// write has failed.
 func (s *Store) Sync(then func(ok bool)) {
 	s.dirty = false
 	if jobs := s.queue.jobs; then == nil && len(jobs) > 0 {
@@ -112,8 +115,8 @@ func (s *Store) syncBeforeBitmap() {
 	q.jobs = slices.Insert(q.jobs, 0, job{kind: superblock})
 }
 
-// WriteBitmap queues a write of all dirty bitmap pages. then, if not nil, is called when the disk has completed them.
-// They become stable with the next write of the superblock or the activity log.
+// WriteBitmap queues a write of all dirty bitmap pages. The callback then, if not nil, runs when the disk has completed
+// them. They become stable with the next write of the superblock or the activity log.
 func (s *Store) WriteBitmap(then func(ok bool)) {
 	if then == nil && s.queue.endsWithBitmapJob() {
 		return // That job has not begun, so it will write these pages too.
@@ -136,7 +139,7 @@ func (q *queue) endsWithBitmapJob() bool {
 // write may not reach that device's cache.
 func (s *Store) FlushData(then func(ok bool)) { s.add(job{dataFlush, then}) }
 
-// WhenIdle queues a job that only calls then, at a moment when no meta-data I/O is in progress.
+// WhenIdle queues a job that only runs the callback then, at a moment when no meta-data I/O is in progress.
 func (s *Store) WhenIdle(then func(ok bool)) { s.add(job{turn, then}) }
 
 // add appends a job to the queue. Without a disk the job fails at once.

@@ -28,12 +28,12 @@ func (s *Store) MayStayClear() bool {
 	return s.super.EffectiveSize == 0 && uuid.Same(s.super.CurrentUUID, uuid.JustCreated) && s.bm.GrowsIntoZeroes()
 }
 
-// Resize gives the bitmap its new size, and writes it. Then the superblock in memory takes the size, and then is
-// called, which has to Sync.
+// Resize gives the bitmap its new size, and writes it. After that the superblock in memory takes the size, and the
+// callback then runs, which has to call Sync.
 //
 // If the volume shrinks, the size is stored first, because the bitmap's last page loses bits that the old size needs.
-// keepsSuperblock forbids that: after a crash without an activity log the old superblock has to stay until the bits
-// are stored.
+// keepsSuperblock forbids that early write: after a crash without an activity log, the old superblock has to stay until
+// the bits are stored.
 func (s *Store) Resize(r Resize, keepsSuperblock bool, then func(ok bool)) {
 	s.mustBeOpen()
 	s.forgetPages()
@@ -135,8 +135,8 @@ func (s *Store) SwitchLocation(to Location, r Resize) {
 	s.bm.MarkAllDirty()
 }
 
-// FillLocation writes a fresh activity log and the whole bitmap to the new location, ends the move, and calls then. The
-// next superblock declares both valid again.
+// FillLocation writes a fresh activity log and the whole bitmap to the new location, ends the move, and runs the
+// callback then. The next superblock declares both valid again.
 func (s *Store) FillLocation(then func(ok bool)) {
 	s.add(job{freshLog, nil})
 	s.WriteBitmap(func(ok bool) {

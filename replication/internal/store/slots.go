@@ -10,8 +10,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file gives nodes their entries in the superblock, and their slots in the bitmap. None of these changes queues a
-// write. They are made again at the next attach, or the caller waits for a Sync.
+// This file gives the other nodes their entries in the superblock, and their slots in the bitmap. A slot is the set of
+// out-of-sync bits toward one other disk. None of these changes queues a write: either the next attach makes them
+// again, or the caller waits for a Sync.
 
 // Slots returns how many slots the bitmap has.
 func (s *Store) Slots() int { return s.bm.Slots() }

@@ -8,7 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file keeps the flags of the superblock in step with the states, and says what an attach after a crash would find.
+// This file keeps the flags of the superblock in step with the volume's states, and says what an attach after a crash
+// would find. The core calls FollowState and FollowPeer after a state change, which change only the copy in memory. The
+// flag PRIMARY_IND makes the next attach resynchronise the extents of the activity log. It may be cleared only after
+// the bitmap has been written, which is called retiring the log.
 
 // Version returns the format of the meta data.
 func (s *Store) Version() md.Version { return s.super.Version }
@@ -22,15 +25,15 @@ func (s *Store) Size() unit.Sector { return s.super.EffectiveSize }
 // ChecksumEpoch returns the checksum epoch of the superblock in memory.
 func (s *Store) ChecksumEpoch() md.ChecksumEpoch { return s.super.ChecksumEpoch }
 
-// ChangeChecksumEpoch writes the superblock with another checksum epoch, and calls then when the write is stable or has
-// failed.
+// ChangeChecksumEpoch writes the superblock with another checksum epoch, the number to which the disk's stored
+// checksums are tied. The callback then runs when the write is stable or has failed.
 func (s *Store) ChangeChecksumEpoch(to md.ChecksumEpoch, then func(ok bool)) {
 	s.super.ChecksumEpoch = to
 	s.Sync(then)
 }
 
-// ChangeRoomLimit has the superblock written with another md.Superblock.RoomLimit and HasSpareRoom, and calls then when
-// that is stable or has failed.
+// ChangeRoomLimit writes the superblock with another md.Superblock.RoomLimit and HasSpareRoom. The callback then runs
+// when the write is stable or has failed.
 func (s *Store) ChangeRoomLimit(to unit.Sector, hasSpareRoom bool, then func(ok bool)) {
 	s.super.RoomLimit, s.super.HasSpareRoom = to, hasSpareRoom
 	s.Sync(then)
@@ -92,8 +95,8 @@ func (s *Store) RetireLog(followAgain func()) {
 	})
 }
 
-// LacksData makes the superblock say Inconsistent, for a disk whose state does not go there: it is being given up, or
-// being attached.
+// LacksData makes the superblock say Inconsistent without a change of the disk state. It is for a disk that is being
+// given up, or being attached.
 func (s *Store) LacksData() {
 	s.super.Flags &^= stateFlags
 	s.dirty = true

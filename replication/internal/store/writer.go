@@ -8,7 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file runs the jobs and the transactions of the activity log.
+// This file runs the queued jobs (queue.go) and the transactions of the activity log, one at a time. The Store does no
+// I/O itself. The core asks Next what may start, and calls the matching Start method, which returns a Todo with the
+// writes and flushes to issue. The core reports each of those with WriteDone or FlushDone, and gets the next Todo,
+// until one says that the work has ended. The package comment lists the order that this keeps on the disk.
 
 // Device describes the backing device at the moment of a call.
 type Device struct {
@@ -129,9 +132,10 @@ func (s *Store) StartSuperblock(dev Device, g *Generations) *Todo {
 	return &s.queue.todo
 }
 
-// takeFindings puts the findings into the superblock that is about to be written. If they have changed, the sequence
-// number grows (rule DiskRollback). An image from before could otherwise keep a block that has been written since, in
-// an extent that needed no transaction, and nobody would see that the disk was rolled back.
+// takeFindings puts the findings of verifies into the superblock that is about to be written. If they have changed, the
+// sequence number of the activity log grows (rule DiskRollback). An older image of the disk could otherwise exempt a
+// block from the resync although it has been written since, in an extent that needed no transaction, and nobody would
+// see that the disk was rolled back.
 func (s *Store) takeFindings() {
 	was := s.super.Findings
 	s.super.Findings = md.Findings{} // A new checksum epoch may have made the room smaller.

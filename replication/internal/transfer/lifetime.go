@@ -5,7 +5,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has what a resync and a verify share: their lifetime, and the pace of their requests.
+// This file has what the two kinds of transfer, a resync and a verify, have in common. Lifetime lets a late answer find
+// out that its transfer is over. pace limits the requests: each tick of 100 ms grants a credit of sectors that may be
+// requested.
 
 // Lifetime lets requests and callbacks check whether their transfer is still running.
 type Lifetime struct {
@@ -86,7 +88,7 @@ func (p *pace) control(c *Control) {
 // unlimited is the credit of a tick without a limit, in sectors.
 const unlimited = 1 << 60
 
-// allow sets the credit of a tick whose speed urbd chooses. limit is in KiB/s, or 0.
+// allow sets the credit of a tick if the configuration names no rate. limit is in KiB/s, and 0 means none.
 func (p *pace) allow(limit uint32) {
 	p.controller.Want, p.arrived = p.arrived*10/2, 0
 	if limit == 0 {

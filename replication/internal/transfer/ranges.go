@@ -5,8 +5,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has VerifyS beside a peer that compares ranges of blocks by one digest. A range counts only if it is equal.
-// After any other result its blocks are asked for one by one, so differences and skipped blocks stay exact.
+// This file lets the node that runs a verify (VerifyS) compare a range of blocks by one digest, if the peer supports
+// that. A range counts only if it is equal. After any other result its blocks are asked for one by one, so differences
+// and skipped blocks stay exact. While applications use the volume, the verify runs in short bursts with pauses between
+// them.
 
 const (
 	// LongestRange is the most sectors of one request.

@@ -7,38 +7,44 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the source of a resync: which messages of the target still count, and which writes are withheld from
-// it.
+// This file has what the source of a resync remembers in order to tell the target's current messages from stale ones.
+// The target requests blocks, the source sends them, and the target's ack clears the source's bits. But bits may be set
+// again while a block is in flight, and the acks, refusals and states of an earlier resync may arrive late. The core
+// notes such events here, and asks before it clears a bit or ends the resync. The last part decides when application
+// writes are withheld from the target.
+//
+// To offer a resync is to send the peer our bitmap. A single pass is a resync whose target gets none of the Primary's
+// writes, so each marked block is copied once while new bits keep being set.
 
 type source struct {
-	offeredAt int64 // When we last offered an urbd peer of a cluster a resync.
-	isMarked  bool  // Bits were set since then, so an ack may be older than the bit that it would clear.
+	offeredAt int64 // When we last offered a resync to an urbd peer in a cluster.
+	isMarked  bool  // Bits were set since our last offer, so an ack may be older than the bit that it would clear.
 
 	wasAsked      bool       // The target has asked for a block.
 	said          state.Disk // The disk state with which the target has ended the resync. It is Diskless until then.
 	hasFinished   bool       // We have ended the resync as its source.
 	oldRefusals   bool       // Refusals that belong to an earlier resync may still arrive.
-	lacks         Span       // The range in which our disk failed writes that the target has.
-	hasLostWriter bool       // We have lost a Primary before it said who has its last writes.
+	lacks         Span       // A range that covers all writes which failed on our disk, but which the target has.
+	hasLostWriter bool       // A third node was Primary, and was lost before it said which nodes have its last writes.
 	missedWrite   bool       // The target has missed a write, so its checksums may be older than our bits.
-	unchanged     []Span     // In a single pass: the unacknowledged requests in which no bit has been set since they came.
+	unchanged     []Span     // In a single pass, the unacknowledged requests in whose range no bit has been set since they arrived.
 	withheld      withheld
 }
 
 // Offered notes that we have offered the peer the next resync, with all bits that are set now.
 func (s *Resync) Offered() { s.source.isMarked = false }
 
-// OfferedAt is Offered toward an urbd peer of a cluster. The ack of an older write may belong to an earlier resync, and
-// to another disk.
+// OfferedAt is like Offered, and also notes the time. It is used toward an urbd peer in a cluster, where the ack of a
+// write from before the offer may belong to an earlier resync, and to a disk that the peer no longer has.
 func (s *Resync) OfferedAt(now int64) { s.source.isMarked, s.source.offeredAt = false, now }
 
-// IsAfterOffer reports whether a write that started at that time is newer than such an offer.
+// IsAfterOffer reports whether a write that started at the given time is newer than the last call of OfferedAt.
 func (s *Resync) IsAfterOffer(start int64) bool { return start >= s.source.offeredAt }
 
 // This part tracks the target until it ends the resync.
 
-// TargetAsked notes that the target has asked for a block. Its requests and its states share one stream, so a report
-// of the end that came before the first request was sent before this resync began.
+// TargetAsked notes that the target has asked for a block. The first request cancels an earlier TargetEnded: requests
+// and states arrive in order on one stream, so that end belonged to the previous resync.
 func (s *Resync) TargetAsked() {
 	if src := &s.source; !src.wasAsked {
 		src.wasAsked, src.said = true, state.Diskless
@@ -54,8 +60,8 @@ func (s *Resync) TargetEnded(disk state.Disk) { s.source.said = disk }
 // TargetsEnd returns the disk state from TargetEnded, or Diskless.
 func (s *Resync) TargetsEnd() state.Disk { return s.source.said }
 
-// TargetHasAll notes that the target of a pair is UpToDate. If it has asked for a block, what we counted as failed
-// belonged to an earlier resync.
+// TargetHasAll notes that the target has become UpToDate, in a resource of two nodes that is no cluster. If the target
+// has asked for a block in this resync, the blocks that we counted as failed belonged to an earlier one.
 func (s *Resync) TargetHasAll() {
 	if s.source.wasAsked {
 		s.failed = 0
@@ -97,7 +103,7 @@ func (s *Resync) TargetMissedWrite() { s.source.missedWrite = true }
 // MayTrustChecksums reports whether the target's checksums are no older than our bits.
 func (s *Resync) MayTrustChecksums() bool { return !s.source.missedWrite }
 
-// WriterLost notes that we have lost a Primary before it said who has its last writes.
+// WriterLost notes that we have lost a Primary before it said which nodes have its last writes.
 func (s *Resync) WriterLost() { s.source.hasLostWriter = true }
 
 // HasLostWriter reports whether WriterLost was called during this resync.
@@ -113,8 +119,8 @@ func (s *Resync) MarkedFor(r Span) {
 	s.source.unwatch(r)
 }
 
-// Watch notes a request of a single pass. The Primary writes all the time, so we have to know for each request whether
-// its ack may clear our bits.
+// Watch notes a request of a single pass. The Primary keeps writing during such a pass, so we have to know for each
+// request whether its ack may clear our bits.
 func (s *Resync) Watch(r Span) {
 	s.source.unwatch(r) // An earlier request for the range was refused or split.
 	s.source.unchanged = append(s.source.unchanged, r)

@@ -7,7 +7,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the target of a resync: which blocks it asks for next, and how many at a time.
+// This file has the target of a resync, which drives it: the target chooses which blocks to request next, and how many
+// at a time. It walks through the bitmap in passes, and makes another pass if bits were set behind its position. The
+// source may answer a large request by splitting it into pieces with data and pieces with zeroes, which the target then
+// requests one by one. The rate is set once in each tick of 100 ms, by DRBD's controller if the configuration names a
+// rate, and otherwise automatically.
 
 type target struct {
 	pausesUntil int64 // No pass begins before this time.
@@ -39,8 +43,9 @@ func (s *Resync) Enter() { s.isActive, s.entering = false, s }
 // IsEntering reports whether our state as a target is not on disk yet.
 func (s *Resync) IsEntering() bool { return s.entering != nil }
 
-// Entered is called on the present resync when the target state of the resync which has been stored. It returns false
-// if a later resync has made us a target since, and waits for its own state to be stored.
+// Entered notes that the target state is stable which an earlier call of Enter asked for. s is the present resync, and
+// the argument is the resync on which Enter was called. Entered returns false if a later resync has called Enter since,
+// and still waits for its own state to be stored.
 func (s *Resync) Entered(which *Resync) bool {
 	if s.entering != which {
 		return false
@@ -84,7 +89,7 @@ func (s *Resync) Seek(nextSet func(from unit.Bit) unit.Bit, all unit.Bit) (r Run
 	return Run{First: first, Limit: all}, first < all
 }
 
-// Pass moves on to the end of the run that Seek has found.
+// Pass moves the position to end, which lies in the run that Seek has found.
 func (s *Resync) Pass(end unit.Bit) {
 	if t := &s.target; len(t.pieces) > 0 {
 		t.pieces[0].From = end.Sector()

@@ -6,7 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file tracks the requests and answers in flight on one connection, for all transfers of a volume.
+// This file tracks the resync and verify requests that are in flight on one connection, in both directions. They may
+// outlast the transfer that made them, and an ack on the wire does not name its resync. The source therefore lists each
+// block that it has sent, and marks it as overtaken if the block's ack must not clear a bit.
 
 // Traffic is the requests and answers that are on their way. The zero value has none.
 type Traffic struct {

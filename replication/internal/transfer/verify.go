@@ -2,7 +2,9 @@ package transfer
 
 import "github.com/urbd/urbd/replication/unit"
 
-// This file has an online verify, on either side: VerifyS asks for the blocks in order, and VerifyT counts them.
+// This file has an online verify, which compares the digests of our blocks with those of a peer. The node that started
+// it is in the state VerifyS, and asks for the blocks in order. The other node is in VerifyT, and counts the requests.
+// A request is open until its result is known. ranges.go lets VerifyS compare many blocks with one request.
 
 // Verify is one online verify of a volume with a peer.
 type Verify struct {
@@ -27,7 +29,7 @@ type Verify struct {
 	skipped  uint64 // Sectors that could not be compared.
 	found    uint64 // Blocks that differ.
 	isMarked bool   // The bitmap has some of those blocks, and no resync has been offered since.
-	run      Span   // The last run of differences, which is not reported yet.
+	run      Span   // The last run of differing blocks, which has not been reported yet.
 	told     int    // How many ranges the third nodes have been told of.
 
 	next Span // What the next verify is to cover. From is DRBD's ov_start_sector.
@@ -171,8 +173,9 @@ func (v *Verify) Differs(r Span, isMarked bool) (ended Span) {
 	return ended
 }
 
-// Agrees returns the run of differences that equal blocks end, or zero. A range ends any run, because the range behind the
-// run may have had its result first.
+// Agrees notes that the blocks of r are equal, and returns the run of differing blocks that this ends, or zero. A
+// single block ends only the run that it follows. A larger range ends any run, because the range just behind the run
+// may have had its result first.
 func (v *Verify) Agrees(r Span) (ended Span) {
 	if r.From != v.run.End && r.blocks() == 1 {
 		return Span{}
@@ -210,7 +213,8 @@ func (v *Verify) PeerJoined() { v.peerJoined = true }
 // over.
 func (v *Verify) IsLeftByPeer() bool { return v.peerJoined && !v.isFinishing }
 
-// IsComplete reports whether all blocks have their results. If VerifyS stops early, VerifyT never finds that.
+// IsComplete reports whether all blocks have their results. On VerifyT it never becomes true if VerifyS stops before
+// the end of the volume.
 func (v *Verify) IsComplete(size unit.Sector) bool {
 	if v.isTarget {
 		return v.isActive && v.open == 0 && v.hasBegun && v.left == 0

@@ -7,7 +7,11 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file has the state machine of one node.
+// This file has one node's state machine for the two-phase commit. The initiator calls Begin, which sends a prepare to
+// its neighbours, the nodes that it is connected to. Each of them checks the change and passes the prepare on to the
+// nodes that have not got it. The nodes that have asked a node are its parents. Votes flow back through the parents,
+// combined on the way, and the commit or abort follows the path of the prepare. Everything to send or to do is appended
+// to Node.Out.
 
 // Out is something that the caller of a Node has to do. Normally it is a message to send to the neighbour To.
 // If To is NoNode, it is the end of a transaction: the change is to be made (Commit), or was dropped (Abort).
@@ -26,7 +30,8 @@ type Node struct {
 	Neighbours nodes.Set
 	Timeout    int64               // In ns. 0 means DefaultTimeout.
 	Try        func(*Message) Vote // Checks a change without making it.
-	// Has the last word on our own change after all nodes have voted yes: Yes, No or Retry. If nil, it is Yes.
+	// May has the last word on our own change after all nodes have voted yes, and returns Yes, No or Retry. If May is
+	// nil, the change is committed.
 	May func(*Change, Vote) Kind
 
 	Out []Out // The results of the last calls. The caller removes them.

@@ -2,8 +2,9 @@ package uuid9
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file has what a node announces of its generations, and the rules by which a node follows such an
-// announcement.
+// This file has the generations (UUIDs) that a node announces to a peer in P_UUIDS110, and the rules by which the
+// receiver updates its own table from them. A bitmap UUID toward a node is the generation since which the bitmap has
+// tracked the changes that this node lacks.
 
 // Ancestry is a generation with its ancestors, as a node announces it in P_UUIDS110.
 type Ancestry struct {

@@ -2,7 +2,9 @@ package uuid9
 
 import "github.com/urbd/urbd/replication/internal/lostdisk"
 
-// This file compares the generations of two nodes, as kernel DRBD 9 does.
+// This file compares the generations (UUIDs) of two nodes that connect, as kernel DRBD 9 does. The result is a
+// Strategy: no resync, a resync in one direction, or a split brain. Each rule has a name, which the Verdict carries.
+// handshake.go calls Compare, and corrects the result by the disk states and the policies.
 
 // Strategy is what a comparison of generations finds.
 type Strategy uint8
@@ -124,7 +126,7 @@ func (l *Link) ifFailed(source bool) Strategy {
 	return TargetIfFailed
 }
 
-// compareDifferent looks for the point where the generations parted.
+// compareDifferent compares two nodes of different generations, by looking for their common ancestor.
 func compareDifferent(l *Link, self, peer *Ancestry) Verdict {
 	mine, theirs := self.Bitmaps[l.Peer], peer.Bitmaps[l.Self]
 	if counts(theirs, self.Current) {

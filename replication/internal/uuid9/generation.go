@@ -5,7 +5,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file begins a new generation, or adopts one that a Primary has begun, as kernel DRBD 9 does.
+// This file updates the table of generations when a new one begins, as kernel DRBD 9 does. The nodes that will miss the
+// coming writes get the old generation as their bitmap UUID. A node is weak, in DRBD's terms, if it does not get the
+// Primary's writes. A dagtag is a position in a Primary's stream of writes.
 
 // Cluster is what the rules need to know about the other nodes.
 type Cluster struct {

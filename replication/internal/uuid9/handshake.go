@@ -5,7 +5,9 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides what two nodes do with a volume when they connect.
+// This file decides what two nodes do with a volume when they connect: nothing, a resync, or a split brain. Handshake
+// has DRBD 9's rules, on top of the comparison in compare.go. Meet replaces them between two urbd nodes of a cluster,
+// which compare disks of one generation later, by their status reports.
 
 // Handshake decides what becomes of a volume when two nodes connect. It goes by the generations first, then
 // by the disks, and then by the policies. It changes no generations. self must be what the peer was told.
@@ -108,8 +110,8 @@ func (l *Link) Missed(self, peer *Ancestry) {
 	l.PeerMissedEnd = mine == 0 && theirs != 0 && !same(theirs, peer.Current)
 }
 
-// Meet is the handshake of two urbd nodes in a cluster. There the stamps decide within a generation, and the
-// common ancestor may appear as the bitmap UUID toward any node.
+// Meet is the handshake of two urbd nodes in a cluster. It leaves disks of one generation to the stamps in the status
+// reports (package peerreport), and accepts a common ancestor that appears as the bitmap UUID toward any node.
 func Meet(l *Link, self, peer *Ancestry, in *uuid.Input) uuid.Outcome {
 	in.Self.Gen, in.Peer.Gen = self.Toward(l.Peer), peer.Toward(l.Self)
 	mine, theirs := in.Self.Disk > state.Inconsistent, in.Peer.Disk > state.Inconsistent

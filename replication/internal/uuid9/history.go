@@ -6,8 +6,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file decides what a full history forgets. Under a record each promotion begins a generation, so the history is
-// soon full. A disk that comes back with a forgotten generation would be refused as a split brain, or as unrelated.
+// This file decides which generations a full history of UUIDs forgets. In a cluster that agrees on its Primary by Paxos
+// (package record), each promotion begins a generation, so the history is soon full. A disk that comes back with a
+// forgotten generation would be refused as a split brain, or as unrelated. The generations that absent disks may have
+// are therefore kept in preference to others.
 
 const (
 	// oldFrom is the index from which an entry of the history is about to be forgotten.

@@ -8,8 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file tells how the generations in a cluster descend from each other. It relies on one rule: a node's
-// bitmap UUIDs and its history name only ancestors of its current generation.
+// This file tells how the generations (UUIDs) in a cluster descend from each other. It relies on one rule: a node's
+// bitmap UUIDs and its history name only ancestors of its current generation. In addition, half of each UUID that an
+// urbd cluster begins is a check value computed from its parent (Child), so that a parent is recognised even if no
+// history names it.
 
 // Relation says how one generation relates to another.
 type Relation uint8
