@@ -2,10 +2,10 @@ package transport
 
 import "golang.org/x/sys/unix"
 
-// This file reads ahead in a stream of payloads that are each too small to be offloaded, such as the requests of 128
-// KiB that a block device makes. While the socket has much waiting, the offload goroutine fills one buffer with plain
-// bytes, and the thread hands the other buffer to the parser. That costs the thread one copy, in place of the socket's
-// copy and the decryption.
+// This file reads ahead in a data stream whose payloads are each too small to be worth a goroutine (offload.go), such
+// as the requests of 128 KiB that a block device makes. While many bytes wait in the socket, the offload goroutine
+// fills one buffer with decrypted bytes, and the ring's thread hands the other buffer to the parser. That costs the
+// thread one copy, in place of the socket's copy and the decryption.
 
 // aheadBytes is the size of each buffer.
 const aheadBytes = 512 << 10

@@ -8,8 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file stands between a Link and a socket whose stream the kernel does not encrypt. It turns the completions of
-// records into those that a socket in clear would have had, so that the rest of the Link counts only plain bytes.
+// This file encrypts and decrypts a Link's streams in user space, for sockets on which the kernel's TLS is not used.
+// The sockets then carry TLS records, which are longer than the bytes in them. The code here turns each completion of a
+// send or a receive into the one that an unencrypted socket would have had, so that the rest of the Link counts only
+// plain bytes.
 
 // The room for the records of a send or a receive, by the index of the stream.
 var recordsBytes = [2]int{16 * usertls.RecordRoom, 2 * usertls.RecordRoom}
@@ -19,12 +21,12 @@ func encryptionBytes(pairs int) int {
 	return (1+pairs)*(recordsBytes[0]+recordsBytes[1]+2*4096) + 2*uring.MessageSize(1)
 }
 
-// encrypter encrypts the SENDMSGs of a sendQueue. A record has its place in the stream once it is made, so it is sent
-// as it is, also after its SENDMSG was cancelled or cut short.
+// encrypter encrypts the SENDMSGs of a sendQueue. A TLS record has a sequence number and cannot be made again. So a
+// record is sent unchanged, even after its SENDMSG was cancelled or cut short.
 type encrypter struct {
-	cipher *usertls.Stream // Of the queue's socket. With nil the encrypter does nothing.
+	cipher *usertls.Stream // The TLS state of the queue's socket. If it is nil, the encrypter does nothing.
 	room   []byte
-	msg    uring.Message // It has the records, and takes the place of the queue's.
+	msg    uring.Message // The message with the records, which is sent in place of the queue's message.
 
 	parts   [][]byte // The buffers that have been added to the queue's message.
 	done    int      // So many parts are encrypted. What is encrypted of the next part has been cut off it.

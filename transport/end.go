@@ -7,6 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file ends a Link. After Stop, the queued packets are sent and the Link waits for the peer's end of file, for at
+// most StopTimeout. Drop and every error lead to fail, which cancels all I/O. When the kernel has returned all buffers,
+// finish closes the sockets and calls Events.Down.
+
 // flushed shuts down our side of both streams once Stop has emptied the queues. The peer's last packets are still read,
 // because unread bytes would make close(2) send a reset, which may overtake what we have sent.
 func (l *Link) flushed() {

@@ -9,7 +9,7 @@ import "github.com/urbd/urbd/transport/wire"
 type gather struct {
 	nop   bool   // The Nop is in the ring.
 	since uint64 // How many bytes the data stream had brought when the oldest ack was queued.
-	came  uint64 // How often the ring had entered the kernel when the last large write arrived.
+	came  uint64 // The ring's count of io_uring_enter calls when the last large write arrived.
 }
 
 // gatherBytes is how much is received at most while an ack waits.

@@ -22,11 +22,11 @@ import (
 type keepalive struct {
 	mark  *uring.Marker
 	timer *uring.Timer
-	busy  bool          // a chain may be in the ring
-	timed bool          // it waits for its time
-	asked bool          // its cancellation is in the ring
-	next  time.Time     // the tick of the timer after that of the last chain; zero: unknown
-	every time.Duration // of the timer
+	busy  bool          // A chain may be in the ring.
+	timed bool          // That chain waits for the timer before it sends.
+	asked bool          // The cancellation of that chain is in the ring.
+	next  time.Time     // The timer's first tick after the one that the last chain used, or zero if unknown.
+	every time.Duration // The timer's interval.
 }
 
 func (k *keepalive) open(mem *uring.Mem) (err error) {
@@ -106,10 +106,10 @@ func (l *Link) submitChain(q *sendQueue, timed bool) {
 	send := l.ring.SQE().SendMsg(q.fd, message, l.sendFlags).SetToken(tok)
 	q.ticket = l.ring.Stats().SQEs + uint64(l.ring.Pending())
 	if l.sendFlags&unix.MSG_WAITALL == 0 {
-		return // a short send would pass for a success: the chain ends here, and completes like one that broke
+		return // A short send would pass for a success, so the chain ends with the send, which posts a completion.
 	}
 	if q.encrypter.cipher != nil {
-		return // So does this one: a cancellation behind the send would have its records sent twice.
+		return // An encrypted chain ends here too: a cancellation after the send would have its records sent twice.
 	}
 	step(send).Link()
 	if timed {
@@ -160,7 +160,7 @@ func (l *Link) chainFailed(q *sendQueue, res int32) {
 	}
 	k.busy, k.next = false, time.Time{}
 	if res == -int32(unix.ECANCELED) {
-		res = -int32(unix.EAGAIN) // it is sent now
+		res = -int32(unix.EAGAIN) // The packets are sent at once instead.
 	}
 	l.sent(q, q.encrypter.sent(res))
 }

@@ -11,6 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the API of a Link, which is one connection to a peer with its two TCP streams, and dispatches the
+// Link's completions from io_uring. The arrays send and read have the data stream at index 0 and the control stream at
+// index 1. A SENDMSG, a RECV or a Nop is an operation of io_uring, and its token says which handler gets the
+// completion. With load-balance-paths a connection has several pairs of sockets, which are called lanes (spread.go).
+
 // Events are the callbacks of a Link's owner. They run on the ring's thread, from the ring's Dispatch, and may call all
 // methods of the Link.
 type Events interface {
@@ -48,18 +53,18 @@ const (
 	down
 )
 
-// Operations in the tokens; the index is that of the stream.
+// These are the operations that a token can name. The token's index is that of the stream, unless noted.
 const (
 	opRecv uint8 = iota
 	opSend
-	opKick      // a Nop: parse the received bytes again
-	opTimer     // of Stop
-	opAbort     // cancels something
-	opKeepalive // a chain that sends, and completes only when it broke
-	opExpedite  // cancels it
-	opHeader    // of a chunk; the index is that of headerToken
-	opBell      // of the lanes
-	opGather    // a Nop: check whether acks go on waiting
+	opKick      // A Nop after which the received bytes are parsed again.
+	opTimer     // The timeout of Stop.
+	opAbort     // A cancellation by fail.
+	opKeepalive // A chain that sends pings, and completes only if it fails (keepalive.go).
+	opExpedite  // The cancellation of that chain.
+	opHeader    // The receive of a chunk's header on a lane. headerToken makes the index.
+	opBell      // The read of the eventfd that signals a change of the lanes.
+	opGather    // A Nop after which waiting acks are sent, or go on waiting (gather.go).
 	opOffloadSent
 	opOffloadReceived
 	opAhead
@@ -72,23 +77,23 @@ var linkCounter atomic.Uint32
 type reader struct {
 	parser
 	fd        int
-	decrypter *decrypter // of fd
+	decrypter *decrypter // It belongs to the socket fd.
 	index     uint32
-	flying    bool // a RECV is in the ring
-	drained   bool // the last one left nothing in the socket
-	behind    bool // the last one into a payload left something: the next payload is likely to be there
-	kicked    bool // a Nop is in the ring
-	ended     bool // the peer will send nothing more
+	flying    bool // A RECV is in the ring.
+	drained   bool // The last RECV left nothing in the socket.
+	behind    bool // The last RECV into a payload left bytes in the socket, so the next packet has probably arrived.
+	kicked    bool // An opKick is in the ring.
+	ended     bool // The peer will send nothing more.
 
-	received uint32 // RECVs, see lateAcks
-	bytes    uint64 // that they brought
-	ticket   uint64 // how many SQEs the kernel has taken once it has taken the last RECV
-	order    *order // nil without lanes
+	received uint32 // How many RECVs have completed. lateAcks counts them.
+	bytes    uint64 // How many bytes the stream has brought.
+	ticket   uint64 // The ring's count of submitted SQEs at which the kernel has the last RECV.
+	order    *order // The position in the sequence of chunks. It is nil without lanes.
 
-	before       uint64 // the part of bytes that earlier sockets have brought: see Renewal
-	awaitsSocket bool   // the peer has moved to a socket that we were not offered yet
+	before       uint64 // The part of bytes that came over earlier sockets, before a Renewal.
+	awaitsSocket bool   // The peer has moved to a new socket that Renewal.Offer has not given us yet.
 
-	both uring.Message // a payload, and the header after it
+	both uring.Message // The message that receives the rest of a payload and the next header together.
 }
 
 // Link is one connection: a data and a control stream. All methods are for the
@@ -101,26 +106,26 @@ type Link struct {
 	gen    uint16
 
 	phase    phase
-	ending   bool // up, but one stream has ended
+	ending   bool // The phase is still up, but one stream has ended.
 	reason   Down
 	err      error
 	inflight int // SQEs whose completions are due
 
 	send      [2]sendQueue // data, control
 	read      [2]reader
-	paused    bool // Pause, or no buffer
+	paused    bool // The data stream is not read, because of Pause or for lack of a buffer.
 	keepalive keepalive
 	gather    gather
 	spread    *spread // nil without lanes
 
 	sending, receiving offload
-	receivesInto       []byte // of receiving
+	receivesInto       []byte // The memory that the goroutine of receiving fills.
 	ahead              ahead
 
 	sendFlags int
 
 	mem   *uring.Mem
-	limit *unix.Timespec // of Stop
+	limit *unix.Timespec // The timeout of Stop, in memory that the kernel may read.
 	timer bool
 }
 
@@ -158,12 +163,12 @@ func (l *Link) Start(data, control int, level wire.Level) error {
 	if l.mem, err = l.o.newMem(); err != nil {
 		return fmt.Errorf("memory of a connection: %w", err)
 	}
-	l.ahead = ahead{buffers: [2][]byte{l.mem.Carve(aheadBytes, 4096), l.mem.Carve(aheadBytes, 4096)}, threshold: offloadBytes} // First: see giveBackAhead.
+	l.ahead = ahead{buffers: [2][]byte{l.mem.Carve(aheadBytes, 4096), l.mem.Carve(aheadBytes, 4096)}, threshold: offloadBytes} // These are carved first, because giveBackAhead relies on their offset.
 	if err = l.keepalive.open(l.mem); err != nil {
 		return errors.Join(err, l.mem.Close())
 	}
 	l.sendFlags = unix.MSG_NOSIGNAL
-	if !ktls.Active(data) { // which refuses the flag: what it leaves over goes with the next SENDMSG
+	if !ktls.Active(data) { // The kernel's TLS refuses the flag. What a send leaves over then goes with the next one.
 		l.sendFlags |= unix.MSG_WAITALL
 	}
 	level.DigestLen = 0
@@ -269,7 +274,7 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 		return
 	}
 	keepalive := s == wire.Control && l.keepalive.busy
-	unseen := q.batch == q.n-1 && l.ring.Stats().SQEs < q.ticket // by the kernel
+	unseen := q.batch == q.n-1 && l.ring.Stats().SQEs < q.ticket // The kernel has not seen the last SENDMSG yet, so it may still grow.
 	switch {
 	case unseen && q.cut == nil && q.bulk+bulkOf(payload) < offloadBytes && (!keepalive || !l.keepalive.timed && cookie == 0) && q.extend():
 		q.encrypter.encrypt()
@@ -352,7 +357,7 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 		}
 	case opTimer:
 		l.timer = false
-		l.fail(DownNetwork, nil) // the reason is known
+		l.fail(DownNetwork, nil) // Stop or endSoon has set the reason already.
 	case opKeepalive:
 		l.chainFailed(&l.send[i], res)
 	case opExpedite:

@@ -41,7 +41,7 @@ type offload struct {
 	running  sync.WaitGroup
 	result   int32
 	panicked any
-	stalled  bool  // The last work has given up, so the ring takes the next turn.
+	stalled  bool  // The last work has timed out, so the next send or receive goes through the ring.
 	failure  int32 // A socket reports its error only once, so all further turns end with this one.
 }
 

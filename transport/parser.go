@@ -39,20 +39,20 @@ type parser struct {
 	stream  wire.Stream
 	level   wire.Level
 	buffers Buffers
-	digest  *digest.Digest // of bulk data, nil: none
+	digest  *digest.Digest // The digest that bulk data carry, or nil.
 
 	buf  []byte // the receive buffer; [r, w) is not parsed yet
 	r, w int
-	into bool // room was in payload
-	peek bool // the last payload was large
-	bare int  // packets without one since then
+	into bool // The last call of room returned a part of payload, and not of buf.
+	peek bool // The last payload was large, so only the next header is received into buf.
+	bare int  // How many packets without a payload have come since then.
 
 	pkt     wire.Packet
 	sum     [wire.MaxDigest]byte
-	bulk    bool // pkt waits for pkt.DataLen bytes
+	bulk    bool // pkt is decoded, and waits for its pkt.DataLen bytes of bulk data.
 	id      uint32
-	payload []byte // where they go, nil: no buffer yet
-	got     int    // bytes of payload that are there
+	payload []byte // The buffer for those bytes, or nil if the parser has none yet.
+	got     int    // How many bytes of payload have arrived.
 }
 
 // room returns the memory for the next receive, which is never empty. all says that the receive should fill it
@@ -127,7 +127,7 @@ func (q *parser) packet() (ok bool, err error) {
 		return false, err
 	}
 	q.r += int(h.Len) + n
-	if q.pkt.DataLen > 0 { // the receive buffer is used again meanwhile
+	if q.pkt.DataLen > 0 { // The receive buffer is reused while the bulk data arrive.
 		q.pkt.Digest = q.sum[:copy(q.sum[:], q.pkt.Digest)]
 	}
 	return true, nil

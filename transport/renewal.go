@@ -32,16 +32,16 @@ type Renewal struct {
 	ended chan struct{}
 
 	mu     sync.Mutex
-	fds    []int // in pairs, oldest first
+	fds    []int // All open sockets, as pairs of data and control, oldest first.
 	closed bool
 
 	// The rest belongs to the ring's thread.
 	link    *Link
 	asked   bool         // Due has fired, and the move is not complete
 	offered bool         // next is valid
-	next    [2]int       // by the index of the stream
-	ciphers usertls.Pair // of next, and at first of the first sockets
-	moves   int          // of the four directions, so many are on next
+	next    [2]int       // The offered sockets, by the index of the stream.
+	ciphers usertls.Pair // The ciphers of next. Before the first renewal they are those of the first sockets.
+	moves   int          // How many of the four directions (two streams, each way) have moved to next.
 }
 
 // NewRenewal takes over the first sockets of a Link. limit is in bytes.
@@ -53,11 +53,11 @@ func NewRenewal(data, control int, ciphers usertls.Pair, limit uint64) *Renewal 
 // The Link goes on with the old sockets for as long as it is offered no others.
 func (n *Renewal) Due() <-chan struct{} { return n.due }
 
-// Ended is closed when the sockets are.
+// Ended returns a channel that is closed when the sockets have been closed.
 func (n *Renewal) Ended() <-chan struct{} { return n.ended }
 
-// Offer takes over two sockets whose other ends the peer offers to its Link. It may be called once
-// for each value of Due, from any goroutine. The caller has move run on the ring's thread.
+// Offer takes over two new sockets, whose other ends the peer offers to its own Link. It may be called once for each
+// value of Due, from any goroutine. The caller must run the returned function on the ring's thread.
 func (n *Renewal) Offer(data, control int, ciphers usertls.Pair) (move func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -156,8 +156,8 @@ func (l *Link) sendNext(q *sendQueue) {
 	l.moved()
 }
 
-// moved counts a direction that is on its new socket. Another one may have reached the limit again
-// by the time that the last is.
+// moved counts a direction that has moved to its new socket. When the last of the four has moved, an earlier one may
+// have reached the limit again, so all are checked.
 func (l *Link) moved() {
 	n := l.o.Renewal
 	n.moves++

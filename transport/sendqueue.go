@@ -9,6 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file queues the outgoing packets of one stream, and builds the SENDMSG that sends them. One SENDMSG is in flight
+// at a time, and takes as many packets from the front of the queue as fit. Headers are encoded into the queue's own
+// memory, the arena. Payloads are not copied, and stay in the caller's memory until the socket has taken them.
+
 // maxIovecs is UIO_MAXIOV, the most that one sendmsg takes.
 const maxIovecs = 1024
 
@@ -17,8 +21,8 @@ type queued struct {
 	off, size uint32 // header and body, in the arena
 	payload   []byte // bulk data, in the caller's memory
 	cookie    uint64
-	eager     bool // somebody waits for the cookie
-	last      bool // of its socket: P_NEW_SOCKET
+	eager     bool // The caller waits for the Events.Sent with the cookie.
+	last      bool // The packet is a P_NEW_SOCKET, and so the last one on its socket.
 }
 
 func (q *queued) bytes() uint64 { return uint64(q.size) + uint64(len(q.payload)) }
@@ -32,29 +36,29 @@ type sendQueue struct {
 	stream wire.Stream
 	fd     int
 	level  wire.Level
-	digest *digest.Digest // of bulk data, nil: none
+	digest *digest.Digest // The digest that bulk data carry, or nil.
 	sum    [digest.MaxSize]byte
 
 	packets  []queued // a ring, its size a power of two; it grows
-	most     int      // of them
+	most     int      // The size up to which packets may grow.
 	first, n int
 	arena    []byte
 	tail     int
 
 	msg        uring.Message
-	batch      int    // packets in the SENDMSG
-	bytes      uint64 // and their bytes, without skip
+	batch      int    // How many packets are in the SENDMSG.
+	bytes      uint64 // The bytes of those packets, less skip.
 	total      uint64 // the bytes of the message, with the header of a chunk
-	eager      bool   // somebody waits for one of them
-	bulk       int    // what is left of their large payloads
+	eager      bool   // One of those packets is eager.
+	bulk       int    // The unsent bytes of their large payloads.
 	batchBytes uint64
 	skip       uint64 // bytes of the first packet that an earlier SENDMSG took
 	flying     bool   // the SENDMSG was handed to the ring
 	broken     bool   // the socket takes nothing more
-	ticket     uint64 // how many SQEs the kernel has taken once it has taken this SENDMSG
+	ticket     uint64 // The ring's count of submitted SQEs at which the kernel has this SENDMSG.
 	carried    uint64 // bytes of the packets that fd has taken
 
-	cut       *cutter // nil without lanes
+	cut       *cutter // It cuts the stream into chunks for the lanes. It is nil without lanes.
 	encrypter encrypter
 }
 

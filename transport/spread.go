@@ -8,8 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file adds and removes lanes while a Link spreads its streams over them (load-balance-paths). spreadsend.go cuts
-// the streams into chunks, and spreadrecv.go puts them together.
+// This file adds and removes lanes while a Link spreads its streams over several network paths (load-balance-paths). A
+// lane is the pair of sockets, data and control, of one path. Each stream is cut into numbered chunks, and a chunk may
+// take any lane. spreadsend.go cuts the streams, and spreadrecv.go puts the chunks back in order. The lanes.Bundle
+// connects new lanes in the background, and signals each change through an eventfd, the bell.
 
 // spread is the additional state of a Link with Options.Lanes.
 type spread struct {
@@ -27,8 +29,8 @@ type lane struct {
 	*lanes.Lane
 	place   int
 	flows   [2]flow // data, control
-	leaving bool    // it gets no more chunks
-	shut    bool    // and the peer was told
+	leaving bool    // The lane gets no more chunks from us.
+	shut    bool    // We have shut down its sockets for writing, which tells the peer.
 }
 
 // startSpread follows the setup of both streams.
@@ -48,7 +50,7 @@ func (l *Link) startSpread() {
 	}
 	l.send[0].cut.number, l.read[0].order.number = s.bundle.Sent, s.bundle.Received
 	l.spread = s
-	l.sendFlags &^= unix.MSG_WAITALL // so that each send completes, a quiet one too
+	l.sendFlags &^= unix.MSG_WAITALL // Without the flag, even the send of a ping posts a completion.
 	l.bellRang()
 }
 
@@ -88,7 +90,7 @@ func (l *Link) retire() {
 	}
 }
 
-// leave ends our side of a lane behind its last chunk, and closes it behind the peer's.
+// leave shuts down our side of a lane after our last chunk on it, and closes the lane after the peer's last chunk.
 func (l *Link) leave(n *lane) {
 	s := l.spread
 	if l.send[0].cut.lane == n || l.send[1].cut.lane == n {
@@ -112,7 +114,7 @@ func (l *Link) leave(n *lane) {
 	}
 }
 
-// sockets returns all that the Link has.
+// sockets returns all open sockets of the Link.
 func (l *Link) sockets() (fds []int) {
 	if l.o.Renewal != nil {
 		return l.o.Renewal.sockets()

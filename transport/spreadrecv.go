@@ -8,21 +8,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file receives a stream that the peer spreads over several lanes, which are the sockets of different network
+// paths (spread.go). The stream arrives as numbered chunks, and the reader moves from socket to socket in the order of
+// the numbers.
+
 // flow is the incoming side of one stream on one lane. A chunk's header is received as soon as it arrives. The chunk
 // stays in the socket until its turn, and is then read like a stream of one socket.
 type flow struct {
 	header    []byte
-	got       int         // bytes of it
-	chunk     lanes.Chunk // Bytes: those that are left; 0: a header is awaited
+	got       int         // How many bytes of header have arrived.
+	chunk     lanes.Chunk // The current chunk. Its Bytes are those not read yet, and 0 while a header is awaited.
 	ended     bool
 	decrypter decrypter
 }
 
 // order is a reader's position in the sequence of chunks.
 type order struct {
-	number uint32 // of the last one that is through
-	lane   *lane  // of the one that is read
-	waits  bool   // for a header, in place of a RECV
+	number uint32 // The number of the last chunk that was read completely.
+	lane   *lane  // The lane of the chunk that is being read, or nil.
+	waits  bool   // The reader waits for the header of the next chunk, and has no RECV of its own.
 }
 
 func (l *Link) receiveHeader(n *lane, stream int) {
@@ -48,7 +52,7 @@ func (l *Link) headerReceived(n *lane, stream int, res int32, flags uint32) {
 		l.receiveHeader(n, stream)
 	case res > 0:
 		f.chunk, f.got = lanes.Decode(f.header), 0
-		if f.chunk.Bytes == 0 || int32(f.chunk.Number-r.order.number) <= 0 { // as of a peer that has begun anew
+		if f.chunk.Bytes == 0 || int32(f.chunk.Number-r.order.number) <= 0 { // The peer may have begun a new connection.
 			l.fail(DownNetwork, fmt.Errorf("chunk %d of %d bytes came after chunk %d of the %v stream", f.chunk.Number, f.chunk.Bytes, r.order.number, r.stream))
 		}
 	case res < 0:
@@ -70,8 +74,8 @@ func (l *Link) headerReceived(n *lane, stream int, res int32, flags uint32) {
 	}
 }
 
-// nextChunk points r to the socket that has its next bytes, and returns how many. With 0 it
-// waits for them, or the stream has ended.
+// nextChunk points r to the socket that has its next bytes, and returns how many there are. It returns 0 if the next
+// chunk's header has not arrived, or the stream has ended.
 func (l *Link) nextChunk(r *reader) int {
 	o, open := r.order, false
 	for _, n := range l.spread.lanes {
@@ -87,7 +91,7 @@ func (l *Link) nextChunk(r *reader) int {
 		l.endOf(r, DownEOF, fmt.Errorf("peer closed the %v stream", r.stream))
 		return 0
 	}
-	o.waits, r.flying = true, true // it may be on a lane that the peer has sooner than we
+	o.waits, r.flying = true, true // The chunk may be on a lane that the peer has taken up before we have.
 	return 0
 }
 

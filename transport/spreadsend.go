@@ -8,21 +8,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// chunkBytes is where a chunk stops taking further packets. It always has whole ones: DRBD
+// This file sends a stream over several lanes, which are the sockets of different network paths (spread.go). Each
+// SENDMSG is one numbered chunk, and takes the lane with the fewest bytes in flight.
+
+// chunkBytes is the size at which a chunk stops taking further packets. A chunk always has whole packets, because DRBD
 // reads most parts of a packet from one socket.
 const chunkBytes = 128 << 10
 
 // cutter cuts a sendQueue into chunks, one at a time.
 type cutter struct {
 	spread *spread
-	number uint32 // of the latest
+	number uint32 // The number of the latest chunk.
 	header []byte
-	lane   *lane  // that it takes, nil: it is through
-	bytes  uint64 // behind the header
-	taken  uint64 // by the socket, with the header
+	lane   *lane  // The lane of that chunk, or nil once the socket has taken all of it.
+	bytes  uint64 // The chunk's length without its header.
+	taken  uint64 // How many bytes of the chunk the socket has taken, including the header.
 }
 
-// fillChunk is fill: the message is a new chunk, or what is left of one.
+// fillChunk is sendQueue.fill for a stream with lanes: the message is a new chunk, or the rest of the current one.
 func (s *sendQueue) fillChunk() {
 	c := s.cut
 	done := s.add(c.header, c.taken)
@@ -44,7 +47,7 @@ func (s *sendQueue) fillChunk() {
 func (c *cutter) choose(stream wire.Stream) (best *lane) {
 	least := math.MaxInt
 	for _, n := range c.spread.lanes {
-		if n.leaving || best != nil && !n.Settled() { // a chunk that waits there holds up all
+		if n.leaving || best != nil && !n.Settled() { // A chunk on a lane that the peer does not read yet would hold up all later ones.
 			continue
 		}
 		if stream == wire.Control || len(c.spread.lanes) == 1 {

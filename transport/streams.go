@@ -9,6 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the two loops of a Link, for each of its streams. In the first, receive submits a RECV to io_uring,
+// received takes its completion, and parse delivers the complete packets and calls receive again. In the second,
+// transmit submits a SENDMSG, sent takes its completion, and resume sends what was queued meanwhile. Large payloads
+// take a detour through a goroutine (offload.go).
+
 // receive submits the RECV of a stream.
 func (l *Link) receive(r *reader) {
 	var b []byte
@@ -55,7 +60,7 @@ func (l *Link) receive(r *reader) {
 		r.both.Reset()
 		r.both.Add(b, 0)
 		r.both.Add(beyond, 0)
-		s.RecvMsg(r.fd, r.both.Hdr, unix.MSG_NOSIGNAL) // no waiting for all: there may be no next header
+		s.RecvMsg(r.fd, r.both.Hdr, unix.MSG_NOSIGNAL) // It must not wait for all bytes, because no header may follow.
 	default:
 		s.Recv(r.fd, b, flags)
 	}
@@ -147,10 +152,10 @@ func (l *Link) parse(r *reader) {
 	}
 }
 
-// held tells that a stream is not to be read now.
+// held reports whether a stream must not be read now.
 func (l *Link) held(r *reader) bool { return l.paused && r.stream == wire.Data || r.awaitsSocket }
 
-// kick has parse called from the ring's Dispatch.
+// kick makes the ring's next Dispatch call parse.
 func (l *Link) kick(r *reader) {
 	if r.kicked {
 		return
@@ -206,7 +211,7 @@ func (l *Link) sent(q *sendQueue, res int32) {
 		return
 	}
 	q.broken = true
-	if !l.ending { // else it is no news, and what came before is still read
+	if !l.ending { // If the Link is ending already, the error is no news, and the peer's last packets are still read.
 		l.fail(DownNetwork, fmt.Errorf("send on the %v stream: %w", q.stream, unix.Errno(-res)))
 	}
 }

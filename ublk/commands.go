@@ -22,9 +22,9 @@ type AddOptions struct {
 	Queues     uint16 // hardware queues; the kernel caps them at the number of CPUs
 	Depth      uint16 // requests per queue
 	MaxIOBytes uint32 // largest request, rounded down to a page
-	Flags      uint64 // uapi.F*: fail if one is not granted
-	Wish       uint64 // uapi.F*: ask for those that the driver knows
-	Tag        uint64 // ublksrv_flags: ours, by which a later server knows the device
+	Flags      uint64 // The uapi.F* features that are required. Add fails if one is not granted.
+	Wish       uint64 // The uapi.F* features that are asked for only if the driver knows them.
+	Tag        uint64 // A value of ours that the driver stores as ublksrv_flags. A later server recognises the device by it.
 }
 
 // Add creates a device, which has no disk yet. The caller has to go by the result, which has the id, and may have fewer
@@ -95,7 +95,7 @@ func (c *Controller) Info(ctx context.Context, id int) (uapi.DevInfo, error) {
 // leaves the device without any parameters.
 func (c *Controller) SetParams(ctx context.Context, id int, p uapi.Params) error {
 	p.Len = uint32(unsafe.Sizeof(p))
-	p.Types &^= uapi.ParamTypeDevt // read only, refused in a question
+	p.Types &^= uapi.ParamTypeDevt // This group is read-only, and the driver refuses to set it.
 	return c.do(ctx, uapi.CmdSetParams, forDev(id, 0), bytesOf(&p))
 }
 

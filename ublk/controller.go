@@ -16,6 +16,11 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
+// This file sends control commands, such as ADD_DEV and START_DEV, to /dev/ublk-control. The driver takes them only
+// through io_uring, so a Controller runs one goroutine with a ring of its own. A caller posts a call to that goroutine
+// and waits for its end. Each command in flight occupies a slot, which has the memory for its argument. commands.go has
+// the commands themselves.
+
 const controlPath = "/dev/ublk-control"
 
 // Commands in flight at once, and the memory of each: the largest argument is

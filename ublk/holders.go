@@ -18,6 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
+// This file finds out who uses a block device, so that a demotion or a stop can name the user that blocks it. The ublk
+// driver does not count its openers, so the code searches /proc and /sys. Each user is a Holder. stacked.go has the
+// searches for users inside the kernel.
+
 // Holder is one user of a disk: a process with a descriptor, a mount, swap, or
 // a device stacked on it.
 type Holder struct {

@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has two helper processes that examine a disk without claiming it. The daemon must not open a disk that it
+// serves, so it starts a helper with ClaimDisk (claim.go), and reads the helper's report.
+
 // ServeIdle is the main function of a helper that reports to ClaimDisk whether the disk at path is unused, and its page
 // cache is clean. It locks nobody out, so the next user may come at once.
 func ServeIdle(path string, in io.Reader, out io.Writer) error {
@@ -38,7 +41,7 @@ func (h *heldDisk) users() report {
 	if err != nil {
 		return refusal(nil, err)
 	}
-	if slices.ContainsFunc(holders, func(u Holder) bool { return u.How != "open" }) { // That user may explain a claim.
+	if slices.ContainsFunc(holders, func(u Holder) bool { return u.How != "open" }) { // That user may be the one that has the disk open exclusively.
 		return refusal(holders, nil)
 	}
 	unknown, err := claimants(h.path)
@@ -66,8 +69,8 @@ func unwrittenPages(path string) ([]Holder, error) {
 	return []Holder{{Comm: "?", How: "a user whose writes are still in the page cache"}}, nil
 }
 
-// claimants returns unknownHolder if somebody has claimed the disk at path. A file system that is still being
-// unmounted, or was unmounted lazily, is in no list.
+// claimants returns unknownHolder if somebody has the disk at path open exclusively. That finds a file system which is
+// still being unmounted, or was unmounted lazily, and so is in no list of mounts.
 func claimants(path string) ([]Holder, error) {
 	// While a plain descriptor is open, the close of the exclusive one is not the last close, and takes only
 	// microseconds.

@@ -2,9 +2,9 @@ package ublk
 
 // Use is how a disk is used.
 type Use struct {
-	Open       bool // by whatever means
-	Descriptor bool // a process has one
-	Writable   bool // one of them is for writing
+	Open       bool // The disk is open, by whatever means.
+	Descriptor bool // A process has a descriptor of the disk.
+	Writable   bool // One of those descriptors is open for writing.
 	// KernelWrites says that a file system is mounted for writing, or that a writable device is stacked on the disk.
 	// Such a user need not write for a long time, as Btrfs does not.
 	KernelWrites bool

@@ -13,9 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file is the part of the claim helper (claim.go) that writes a disk's page cache back before the disk is stopped.
 // STOP_DEV of a recoverable device fails all I/O from then on (ublk_stop_dev sets force_abort before del_gendisk).
-// Dirty pages in the page cache are thrown away, although their write and close have succeeded. A close does not write
-// them back either, unless it is the last one. So this file writes them back before the stop.
+// Dirty pages in the page cache would be thrown away, although their write and close have succeeded. A close does not
+// write them back either, unless it is the last one.
 
 // UnwrittenError says that the kernel could not write back what applications had written to a disk. The kernel reports
 // that only once, because the pages count as clean afterwards.
@@ -28,14 +29,14 @@ func (e *UnwrittenError) Error() string {
 	return fmt.Sprintf("what was written to %s did not reach it: %s", e.Path, e.Why)
 }
 
-// heldDisk is a disk that a claim helper has.
+// heldDisk is the disk on which a helper process works.
 type heldDisk struct {
 	path string
 
 	mu       sync.Mutex
-	fd       int  // open exclusively; -1: not, or not any more
-	readOnly bool // made read-only, by us
-	over     bool // let go
+	fd       int  // The exclusive descriptor, or -1 while the disk is not claimed.
+	readOnly bool // The helper has made the disk read-only, and has to undo that.
+	over     bool // letGo was called, so the disk must not be claimed any more.
 }
 
 // take claims the disk and writes its page cache back, in two rounds.
@@ -85,7 +86,7 @@ func refusal(holders []Holder, err error) report {
 	return r
 }
 
-// keep notes the claim, unless nobody wants it any more.
+// keep stores the exclusive descriptor. If letGo was called meanwhile, it closes the descriptor and returns false.
 func (h *heldDisk) keep(fd int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -190,7 +191,7 @@ func Written(id int) (uint64, error) {
 	return strconv.ParseUint(f[sectorsWritten], 10, 64)
 }
 
-// others are the holders that are no helpers like this one.
+// others returns the holders without those that are helper processes like this one.
 func others(holders []Holder) []Holder { return slices.DeleteFunc(holders, leftBehind) }
 
 // leftBehind reports whether a holder is a helper like this one: the same program for the same disk, with any verb.

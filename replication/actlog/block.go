@@ -8,6 +8,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file has the format of the activity log on disk, which is DRBD's: the layout of one transaction in a block of 4
+// KiB, and the ring of blocks that the transactions overwrite in turn.
+
 const (
 	// BlockSize is the size of a transaction on disk, in bytes.
 	BlockSize = 4096

@@ -6,6 +6,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file has the activity log in memory: a cache of the extents that may be written without an update of the meta
+// data. A write takes references on its extents with Begin, and drops them with End. An extent that is not in the log
+// takes a free slot, or evicts the least recently used idle extent, and the write then waits for the transaction that
+// stores this change (transaction.go).
+
 // State is the answer to Begin.
 type State uint8
 

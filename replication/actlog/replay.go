@@ -9,6 +9,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file reads the activity log after a crash. On disk the log is a ring of 4 KiB blocks with one transaction each.
+// A transaction has its updates, which are the slots that it changes, and a context, which repeats some unchanged slots
+// so that old blocks may be overwritten. Playing all transactions in order gives the extents that may have had writes
+// in flight.
+
 // ErrNoTransaction means that no block of the ring holds a transaction or is initialised, so nothing is known about
 // writes in flight. The error is fatal if the superblock says that there may have been such writes (PRIMARY_IND).
 // Otherwise the caller initialises the ring again.

@@ -6,6 +6,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file changes the bits of one chunk, which is a fixed range of one slot, 128 MiB of the volume as a rule. A chunk
+// whose set bits form a single run is stored as the bounds of that run. Any other chunk has a leaf, a plain array of
+// bits from the pool in leaves.go. Set and Clear cut their range into chunks, and call setIn and clearIn, which convert
+// between the two forms.
+
 // maxChunkShift makes a chunk 32768 bits: 128 MiB of the volume, and a leaf of 4 KiB.
 const maxChunkShift = 15
 

@@ -1,5 +1,9 @@
 package bitmap
 
+// This file has the pool of leaves. A leaf is the array of bits for one chunk of a slot whose set bits are scattered
+// (chunk.go). The pool grows and shrinks by segments, which it gets from a Memory. If no leaf is available, the bitmap
+// marks coarsely, which means that it sets more bits than were asked for.
+
 // SegmentWords is the number of words in a segment, the unit that a Memory hands out. A segment has 256 KiB.
 const SegmentWords = 32 << 10
 

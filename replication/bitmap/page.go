@@ -8,6 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file converts between the bitmap in memory and its pages of 4 KiB on disk, and tracks which pages have to be
+// written. On disk the slots of all peers are interleaved in words of 32 bits. The code calls such a word a half,
+// because a word in memory has 64 bits.
+
 const (
 	// PageSize is the unit in which the bitmap is read and written, in bytes.
 	PageSize = 4096

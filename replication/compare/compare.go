@@ -65,7 +65,7 @@ type Check uint8
 const (
 	Unchecked Check = iota // The disk stores no checksums, or the comparison has not asked.
 	Lacks                  // A block is unverified. All others fit.
-	Fits                   // Each whole block fits its checksum or its hint, or is zero and has none.
+	Fits                   // Each whole block matches its stored checksum, trusted or not, or is zero and has none.
 	Fails                  // A block does not fit its checksum. Such a copy also counts as unreadable.
 )
 
@@ -87,7 +87,8 @@ type Request struct {
 
 	// From is the node whose copy is read for the kind Data.
 	From uint8
-	// Keeps makes all disks protect the range from the resync after a crash, if the copies differ.
+	// Keeps makes all disks exempt the range from the resync after a crash if the copies differ, because that resync
+	// might overwrite the good copy.
 	Keeps bool
 	// Finds, together with Keeps, makes each disk store the difference like a finding of a verify.
 	Finds bool

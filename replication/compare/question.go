@@ -16,7 +16,7 @@ type Unverified struct {
 	Asked  uint32 // A bit for each node that has been asked about these blocks.
 }
 
-// Prospect says who can be asked next about Unverified blocks. Its masks are subsets of theirs.
+// Prospect names the peer that can be asked next about Unverified blocks. Its masks are subsets of Unverified.Blocks.
 type Prospect struct {
 	Node   uint8
 	Counts uint64 // The copies of Node count for these blocks. If there are none, nobody is left to ask.
@@ -26,7 +26,7 @@ type Prospect struct {
 	// is the target of our resync and has every answered write, so that its copy may be as right as ours.
 	IsTarget bool
 
-	OutlastsCrash bool // Some disk is in sync, and has every answered write. So its copies would count after our crash too.
+	OutlastsCrash bool // Some peer's disk is in sync and has every answered write, so its copies would count even after we crash.
 }
 
 // Question asks the node of a Prospect for its Opinion of the blocks from the first to the last one that count.

@@ -8,6 +8,10 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
+// This file takes the completions from io_uring. An operation is split into parts, and each part in the kernel occupies
+// a lane. A part that was short or has failed may be submitted again, perhaps by another method. When all parts have
+// ended, the operation goes on to its next phase, such as a flush in place of FUA, or is reported with Events.DiskDone.
+
 // Complete implements uring.Handler. It handles the completion of one part of an operation.
 func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 	l := &d.lanes[t.Index()]
@@ -35,8 +39,8 @@ func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 	d.pump()
 }
 
-// reportProgress tells the Watcher that a part of a long operation has completed. A survey does not count as progress,
-// because it need not touch the disk.
+// reportProgress tells the Watcher that a part of a long operation has completed. A search for holes (opSurvey) does
+// not count as progress, because it need not touch the disk.
 func (d *Device) reportProgress(o *op) {
 	if o.errno != 0 || o.code == opWrite || o.code == opSurvey || o.code == opNop {
 		return

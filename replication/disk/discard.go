@@ -9,8 +9,9 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// A discard ends with zeroes, on every disk: replicas would differ else, and what
-// was deleted could be read on the other node. What the kernel promises for that:
+// This file implements the discard. A discarded range has to read as zeroes on every disk. Otherwise the replicas would
+// differ, and deleted data could be read on another node. A granule is the unit in which a device deallocates. The
+// kernel guarantees only this:
 //
 //	REQ_OP_DISCARD       nothing. Parts of granules are left as they are; whole ones
 //	                     read as zeroes on dm-thin and most SSDs, as noise on dm-crypt
@@ -148,7 +149,7 @@ func (d *Device) nextStage(o *op) bool {
 				return d.wipe(o, o.part.from)
 			}
 		}
-		o.errno = 0 // What cannot be read is overwritten.
+		o.errno = 0 // A block that cannot be read is overwritten.
 	}
 	return o.errno == 0 && (d.overwrite(o) || d.wipe(o, o.part.end))
 }
@@ -164,7 +165,8 @@ func (d *Device) distrust(o *op) {
 	o.errno, o.deallocated = 0, span{}
 }
 
-// wipe goes on with the second step of a discard at byte at. It returns false if nothing is left.
+// wipe continues the second step of a discard at the byte at: it reads the next part back, or zeroes it without a read.
+// It returns false if nothing is left.
 func (d *Device) wipe(o *op, at uint64) bool {
 	if o.isZero && o.deallocated.has(at) {
 		at = o.deallocated.end

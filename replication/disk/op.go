@@ -27,7 +27,7 @@ const (
 
 // op is one operation of a Device's caller. It is allocated from a slab.
 type op struct {
-	next *op // in the waiting queue or the free list
+	next *op // The next operation in the same queue, or in the free list.
 
 	file  *File
 	id    uint64
@@ -41,7 +41,7 @@ type op struct {
 	discard bool // For a Clear: the range may be deallocated on any device.
 	byIoctl bool // The discard that is under way went by BLKDISCARD, which is the last way to discard.
 
-	stage stage // of a discard, a Clear or a FindHole
+	stage stage // The step that a discard, a Clear or a FindHole has reached.
 	discarded
 
 	issued uint64 // bytes handed to lanes, in this phase

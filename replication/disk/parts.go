@@ -10,6 +10,10 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
+// This file submits operations to io_uring. An operation is split into parts that the device takes in one piece, and
+// each part in the kernel occupies a lane. The number of lanes limits the queue depth, and operations wait for a free
+// lane in the order of their arrival. complete.go takes the completions.
+
 // maxTries limits how often a part is submitted after transient errors.
 const maxTries = 200
 

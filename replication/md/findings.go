@@ -82,9 +82,9 @@ func reservedOfPeer(b []byte, node int) []byte {
 // reserved09 are the reserved bytes of all peer records, in the order of the records.
 type reserved09 [MaxNodes * peerReservedBytes]byte
 
-// checksums returns the two CRCs that can end the reserved bytes. plain says that the bytes before it are findings, and
-// withEpoch that they are a checksum epoch and findings. The two always differ, and neither is 0. urbd 0.4 knows only
-// plain, so it ignores bytes with an epoch.
+// checksums returns the two CRCs with which the reserved bytes can end. The CRC plain says that the bytes before it are
+// findings, and withEpoch says that they are a checksum epoch followed by findings. The two always differ, and neither
+// is 0. urbd 0.4 knows only plain, so it ignores bytes with an epoch.
 func (r reserved09) checksums() (plain, withEpoch uint32) {
 	plain = max(crc32.ChecksumIEEE(r[:findingsBytes09]), 1)
 	return plain, max(^plain, 1)

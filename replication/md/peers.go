@@ -10,6 +10,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file manages the superblock's records of the other nodes, and their bitmap slots. Each peer with a disk owns one
+// slot, which marks the blocks that this peer may lack. Day 0 is the generation that all new, zeroed disks of a volume
+// share. A slot without an owner marks every block written since then, so that a peer which joins later needs no full
+// resync.
+
 // Assign stores our own node id. Version 8 has no node ids, so for that version Assign also moves the record of the
 // only peer to index peer, where Encode still finds it. Assign panics if the ids are equal or out of range, which a
 // valid configuration rules out.

@@ -6,9 +6,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file stores Superblock.RoomLimit behind the findings. Every other program drops it at its attach: kernel DRBD writes
-// zeroes there, and urbd 0.5 writes its findings anew. So the limit is still there only if no program has had the disk that
-// could have put data beyond it.
+// This file stores Superblock.RoomLimit, the most space that the disk may offer to its volume, in the superblock's
+// reserved bytes behind the findings of a verify (findings.go). Every other program drops the limit at its attach:
+// kernel DRBD writes zeroes there, and urbd 0.5 writes its findings anew. So the limit survives only if no program that
+// could have put data beyond it has used the disk.
 
 // The stored limit has three parts: a zero that ends the findings, the limit, and a checksum that distinguishes it from
 // a long list of findings.

@@ -100,9 +100,9 @@ func checkBlockFlags(block []byte) error {
 	return found.err()
 }
 
-// AdmitDumped does for a superblock that comes from a dump what Decode does for one on a disk: it returns an *Error with
-// the problem UnknownFeature, or takes the Provenance out of sb. features and bookmark are the fields of the dump for which
-// sb has no place.
+// AdmitDumped checks the flags of a superblock that comes from a dump, as Decode does for one on a disk. It returns an
+// *Error with the problem UnknownFeature, or else moves the Provenance flags out of sb into its result. features and
+// bookmark are the fields of the dump that a Superblock lacks.
 func (sb *Superblock) AdmitDumped(features uint64, bookmark BookmarkFlags) (Provenance, error) {
 	if bookmark&bookmarkInUse != 0 {
 		return Provenance{}, refuseBookmark()

@@ -90,7 +90,7 @@ const (
 const (
 	CauseMetaDataError     Cause = 1000 + iota // A disk has failed in its meta data.
 	CausePeerRemovesVolume                     // The replication of a volume ends, and the connection stays.
-	CauseRecordEnded                           // A record has ended by one of its rules, or by another command than the next.
+	CauseRecordEnded                           // The Paxos record of the Primary has ended by its own rules, or by a command other than primary --force.
 	CauseRecordForced                          // primary --force has ended a record.
 	CauseTargetSynced                          // A resync to our disk has ended, and no block has failed.
 	CauseTargetLacksBlocks                     // A resync to our disk has ended, and some blocks have failed.

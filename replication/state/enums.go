@@ -37,8 +37,8 @@ var diskNames = [...]string{"Diskless", "Attaching", "Detaching", "Failed", "Neg
 
 func (d Disk) String() string { return name(diskNames[:], int(d)) }
 
-// To84 returns d in 8.4's numbers, as peers below level 110 send and expect
-// it. 8.4 has no Detaching; it reads that as Failed.
+// To84 returns d in the numbers of DRBD 8.4, as peers below protocol version 110 send and expect it. 8.4 has no
+// Detaching, and reads that as Failed.
 func (d Disk) To84() uint8 {
 	if d > Detaching {
 		return uint8(d) - 1
@@ -138,7 +138,8 @@ func (r Repl) Syncing() bool {
 // Verifying tells whether an online verify runs.
 func (r Repl) Verifying() bool { return r == VerifyS || r == VerifyT }
 
-// MaySetInSync reports whether writes carry DP_MAY_SET_IN_SYNC in this state. They do in the states 16 to 21.
+// MaySetInSync reports whether writes carry DP_MAY_SET_IN_SYNC in this state. They do during a resync, paused or not,
+// and during a verify.
 func (r Repl) MaySetInSync() bool { return r >= SyncSource && r <= PausedSyncT }
 
 func name(names []string, i int) string {

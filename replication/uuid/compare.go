@@ -6,6 +6,10 @@ import (
 	"github.com/urbd/urbd/replication/internal/lostdisk"
 )
 
+// This file compares the generation UUIDs of two nodes that connect, by the numbered rules of DRBD 8.4. The result says
+// whether a resync is needed, in which direction, and whether the bitmaps suffice for it, or that there is a split
+// brain. handshake.go then takes the disk states and the policies into account.
+
 // Result is what a comparison of generations finds. The numbers beside the values are those that drbd_uuid_compare
 // of DRBD 8.4 returns.
 type Result uint8
@@ -264,9 +268,9 @@ func compareAncestors(self, peer *Gen, link Link) Verdict {
 	return Verdict{Result: Unrelated}
 }
 
-// lostDisk reports whether the two generations parted from u only because the Primary lost its disk for a while. The
-// peer began a generation for the Primary in that time, but no write was answered in that generation. DRBD takes
-// this case for a split brain. See package lostdisk.
+// lostDisk reports whether the two generations diverged from u only because the Primary lost its disk for a while. The
+// peer began a generation for the Primary in that time, but no write was answered in that generation. DRBD takes this
+// case for a split brain. See package lostdisk.
 func lostDisk(primary, peer *Gen, u uint64) bool {
 	return u != 0 && Same(u, peer.Bitmap) && Same(primary.Current, lostdisk.Own(u)) && Same(peer.Current, lostdisk.Peers(u))
 }

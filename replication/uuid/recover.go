@@ -32,9 +32,9 @@ func (h *handshake) recover0p() Result {
 	return SplitBrainDisconnect // The policy is disconnect, or is not valid for this option.
 }
 
-// byAge decides by which node was Primary when the generations parted, as bit 0 of the bitmap UUIDs shows. younger
-// is the result for a node whose bit is clear while the peer's bit is set. If the bits are equal, the numbers of
-// changed blocks decide.
+// byAge decides by which node was Primary when the generations diverged, as bit 0 of the bitmap UUIDs shows. younger is
+// the result for a node whose bit is clear while the peer's bit is set. If the bits are equal, the numbers of changed
+// blocks decide.
 func (h *handshake) byAge(younger Result) Result {
 	mine, theirs := h.in.Self.Bitmap&PrimaryBit, h.in.Peer.Bitmap&PrimaryBit
 	switch {

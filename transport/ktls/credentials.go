@@ -20,9 +20,9 @@ type Credentials struct{ client, server role }
 
 type role struct {
 	own         tls.Certificate
-	chain       []*x509.Certificate // of own
-	roots       *x509.CertPool      // nil: those of the system
-	authorities []*x509.Certificate // in roots
+	chain       []*x509.Certificate // The parsed certificates of own.
+	roots       *x509.CertPool      // The trust store. nil stands for that of the system.
+	authorities []*x509.Certificate // The certificates in roots.
 	revoked     []*x509.RevocationList
 }
 

@@ -97,11 +97,12 @@ func (d *Derived) Secret() []byte {
 // Ends returns the values that stand for the two ends of this handshake.
 func (d *Derived) Ends() Ends { return d.session.ends }
 
-// Install leaves the rest to the kernel. Nothing may have been read or written through d. After an error c is of no use.
+// Install hands the session's keys to the kernel, which encrypts c from then on. Nothing may have been read or written
+// through d. After an error c is of no use.
 func (d *Derived) Install(c *net.TCPConn) error { return d.session.installOn(c) }
 
-// UserTLS leaves the rest to the owner of the socket, who has to send and receive through the result. Nothing may be read or
-// written through d, before or afterwards, and UserTLS may be called only once.
+// UserTLS returns a stream that encrypts in user space, through which the owner of the socket has to send and receive.
+// Nothing may be read or written through d, before or afterwards, and UserTLS may be called only once.
 func (d *Derived) UserTLS() *usertls.Stream {
 	conn := d.Conn
 	d.Conn, d.session = nil, nil

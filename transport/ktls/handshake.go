@@ -13,10 +13,10 @@ import (
 
 // Options say how a connection is encrypted with certificates.
 type Options struct {
-	Keys    Keys          // for Load
-	Files   []string      // for Load
-	Peer    string        // the name in its certificate
-	Timeout time.Duration // of a handshake
+	Keys    Keys          // The keys in the kernel's keyrings, as for Load.
+	Files   []string      // The configuration files of tlshd, as for Load.
+	Peer    string        // The name that the peer's certificate must have.
+	Timeout time.Duration // The time limit of a handshake.
 
 	// OnHandshake gets the certificates that the handshakes of a connection have shown. It may be nil.
 	OnHandshake func(*HandshakeInfo)
@@ -63,7 +63,7 @@ type session struct {
 	conn          *tls.Conn
 	suite         uint16
 	send, receive []byte              // traffic secrets
-	shown         []*x509.Certificate // by the peer
+	shown         []*x509.Certificate // The certificates that the peer has shown.
 	ends          Ends
 }
 

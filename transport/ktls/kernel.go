@@ -10,15 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Of linux/tls.h.
+// These constants are from linux/tls.h.
 const (
 	ulp   = "tls"
 	tlsTX = 1
 	tlsRX = 2
 )
 
-// Available says why this kernel can't encrypt, nil if it can. With CAP_NET_ADMIN it has the
-// module loaded.
+// Available returns an error that says why this kernel cannot encrypt, or nil if it can. If the caller has
+// CAP_NET_ADMIN, the probe makes the kernel load its module tls.
 func Available() error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -19,8 +19,8 @@ type HandshakeInfo struct{ client, server roleInfo }
 type roleInfo struct {
 	peer, own []*x509.Certificate // chains as they are shown, the node's certificate first
 
-	// The trust store of this role accepted these chains at the time. It need not: a role may
-	// trust another authority than the one that signs for this node, or for the peer's other role.
+	// These say whether the trust store of this role accepted the two chains at the time of the handshake. It need not
+	// have: a role may trust another authority than the one that signs for this node, or for the peer's other role.
 	peerTrusted, ownTrusted bool
 }
 
@@ -87,8 +87,8 @@ func (r *role) predictOwn(e *roleInfo, at time.Time) error {
 	return err
 }
 
-// knownAs returns the names by one of which the peer has accepted our certificate c. As a rule
-// that is our host name, which the configuration has to use.
+// knownAs returns the names under which the peer may have accepted our certificate c. As a rule that is just our host
+// name, which the configuration has to use.
 func knownAs(c *x509.Certificate) []string {
 	if host, err := os.Hostname(); err == nil && checkName(c, host) == nil {
 		return []string{host}

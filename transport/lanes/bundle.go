@@ -15,6 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file keeps the lanes of one connection connected. A lane is the pair of sockets, data and control, of one
+// network path. The Bundle runs a goroutine for each path, which connects the path again when its lane has been closed,
+// or has carried as many bytes as its keys allow. The transport.Link that uses the lanes learns of changes through the
+// eventfd Bell.
+
 // Most is how many lanes a connection can have. Further paths stand by.
 const Most = 16
 
@@ -58,19 +63,19 @@ func (l *Lane) Settled() bool { return l.settled.Load() }
 
 // Options are the additional parameters of a connection with lanes.
 type Options struct {
-	PingInt  time.Duration // after which a lane has to show that it works
+	PingInt  time.Duration // The idle time after which TCP probes whether a lane still works.
 	Changed  func()        // as in Config
 	KeyBytes uint64        // as in Config, if the connection is encrypted
 }
 
 // Config has the first lane of a Bundle, and the means to connect further ones.
 type Config struct {
-	Path           route.Path // of the handshake
+	Path           route.Path // The path over which the handshake was done.
 	Sockets        Sockets
 	Ciphers        usertls.Pair  // All lanes have some, or none has.
-	Sent, Received uint32        // chunks of the data stream so far
-	Settle         time.Duration // until a lane is Settled
-	KeyBytes       uint64        // after which a lane is replaced by one with new keys; 0: never
+	Sent, Received uint32        // How many chunks the handshake has sent and received on the data stream.
+	Settle         time.Duration // The time after which a new lane is Settled.
+	KeyBytes       uint64        // After so many bytes a lane is replaced by one with new keys. 0 means never.
 
 	// Join connects one more path. It fails only with the end of ctx.
 	Join func(context.Context, route.Path) (Sockets, usertls.Pair, error)
@@ -86,7 +91,7 @@ type Bundle struct {
 
 	mu      sync.Mutex
 	lanes   [Most]*Lane
-	keepers map[route.Path]context.CancelFunc // nil: closed
+	keepers map[route.Path]context.CancelFunc // Each entry cancels the goroutine of its path. The map is nil after Close.
 }
 
 // New takes the sockets over, also if it fails.

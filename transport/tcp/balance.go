@@ -17,9 +17,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// With load-balance-paths a connection comes up over one path as usual, but everything is sent in chunks. The other
-// paths join it later. They send their first packets, and do no handshake except that of TLS, if the connection is
-// encrypted.
+// This file connects the paths of a connection with load-balance-paths. Such a connection comes up over one path as
+// usual, but everything is sent in numbered chunks (package lanes). The other paths join it later, each as a lane with
+// two sockets. They send their first packets, and do no handshake except that of TLS, if the connection is encrypted.
 
 // firstChunk precedes the first packet of a socket.
 var firstChunk = lanes.Chunk{Bytes: wire.FirstHeaderLen}
@@ -29,8 +29,8 @@ func (p *Params) balances() bool {
 	return p.Balance != nil && p.TLS == nil && !slices.ContainsFunc(p.Paths, func(p route.Path) bool { return p.Shared })
 }
 
-// follow makes the attempt go on as the peer does, in chunks or without. So nodes stay connected while the option, or a
-// version that acts on it, comes to one node after the other.
+// follow makes the attempt do as the peer does, which sends either in chunks or without. The nodes therefore stay
+// connected while the option, or a version that acts on it, reaches one node after the other.
 func (a *attempt) follow(chunked bool) error {
 	switch {
 	case chunked == a.chunked:
@@ -45,8 +45,8 @@ func (a *attempt) follow(chunked bool) error {
 	return nil
 }
 
-// prefers tells whether a path is to take the place of the one that is begun. DRBD connects all at
-// once, and would lead us from one to the other; both ends see the same order.
+// prefers reports whether a path is to replace the one that the attempt has begun with. DRBD connects all paths at
+// once, and would otherwise lead us from one to the next. Both ends compute the same order.
 func (a *attempt) prefers(path route.Path) bool {
 	lower := func(p route.Path) netip.AddrPort {
 		return slices.MinFunc([]netip.AddrPort{p.Local, p.Remote}, netip.AddrPort.Compare)
@@ -58,7 +58,7 @@ func (a *attempt) prefers(path route.Path) bool {
 type chunks struct {
 	conn           io.ReadWriter
 	sent, received uint32
-	left           int // of the last that was received
+	left           int // The unread bytes of the last chunk that was received.
 }
 
 func (c *chunks) Write(b []byte) (int, error) {
@@ -121,7 +121,7 @@ func (c *Connector) bundle(a *attempt, res *Result) (err error) {
 		Join: func(ctx context.Context, path route.Path) (lanes.Sockets, usertls.Pair, error) {
 			return c.join(ctx, p, path)
 		},
-		KeyBytes: keyBytes, Changed: p.Balance.Changed, Settle: 3 * p.SockCheckTimeo, // DRBD waits one for each socket
+		KeyBytes: keyBytes, Changed: p.Balance.Changed, Settle: 3 * p.SockCheckTimeo, // DRBD waits one SockCheckTimeo for each socket.
 	})
 	if err == nil {
 		res.Lanes.Want(p.Paths)

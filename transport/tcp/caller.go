@@ -30,7 +30,8 @@ func (p *Params) roams() bool {
 	return p.Roams && p.Balance == nil && (p.TLS != nil || p.Encryption != nil && p.Secret != "" && !p.AnySecret)
 }
 
-// caller is a socket of which nothing is known but its first packet. The listeners' lock guards it.
+// caller is an accepted socket from an address that no path names. Nothing is known of it but its first packet. The
+// listeners' lock guards it.
 type caller struct {
 	conn   *net.TCPConn // It is nil once somebody else has the socket.
 	from   netip.Addr

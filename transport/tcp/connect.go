@@ -23,6 +23,12 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
+// This file makes the two TCP connections to a peer, one for the data stream and one for the control stream. Both nodes
+// listen and dial at the same time. The node that has dialed a socket says in its first packet which stream it is for.
+// An attempt has a slot for each stream, and tries until both hold a live socket. Connections cross when both nodes
+// dial for the same slot at once. One node then waits, and the other dials again, as in DRBD 8.4's conn_connect.
+// handshake.go goes on from there.
+
 // retryAfter is what DRBD waits after a failed attempt.
 const retryAfter = time.Second
 
@@ -106,8 +112,8 @@ func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
 	return res, nil
 }
 
-// meet returns the attempt that has completed the handshake: our own, or else that of a caller. With an error it
-// returns our own attempt, which is yet to be closed.
+// meet returns the attempt that has completed the handshake: our own, or else that of a peer which has called from an
+// unknown address (caller.go). With an error it returns our own attempt, which is yet to be closed.
 func (c *Connector) meet(ctx context.Context, p *Params) (*attempt, *Result, error) {
 	var callers *calls
 	if p.roams() {
@@ -149,33 +155,33 @@ type attempt struct {
 	p *Params
 	w *waiter
 
-	challenges *challenges // of all that this node connects
+	challenges *challenges // The open authentication challenges of all connections of this node.
 
-	data, control   *net.TCPConn // nil: not there yet
-	path            route.Path   // of both
-	early           socket       // came in while we were connecting
-	isOnOtherPath   bool         // the last one that came in was over another path than ours
-	hasWarnedOfPath bool         // it was logged that a path is of no use
-	resolve         bool         // RESOLVE_CONFLICTS: control was accepted
-	dialed          bool         // data was not accepted
-	crossings       int          // so far
-	hurry           bool         // Retry ended the last turn
-	peerHasSpoken   bool         // it has begun the handshake
+	data, control   *net.TCPConn // The two slots. Each is nil until its socket is connected.
+	path            route.Path   // The path that both sockets use.
+	early           socket       // A socket that came in while we were dialing.
+	isOnOtherPath   bool         // The last socket that came in has used another path than ours.
+	hasWarnedOfPath bool         // The log has a warning that a path is unusable.
+	resolve         bool         // We have accepted the control socket, and so have RESOLVE_CONFLICTS.
+	dialed          bool         // We have dialed the data socket.
+	crossings       int          // How often connections have crossed in this attempt.
+	hurry           bool         // Connector.Retry has ended the last try early.
+	peerHasSpoken   bool         // The peer has begun the handshake.
 
 	kernel      *kernelTLS
-	secret      []byte       // of the connection, once it is encrypted without certificates
-	ownTLS      usertls.Pair // if the Link is to encrypt the sockets
+	secret      []byte       // The connection's own secret, once it is encrypted without certificates.
+	ownTLS      usertls.Pair // The ciphers, if the Link and not the kernel is to encrypt the sockets.
 	lacksSecret bool         // the peer has a shared-secret, and we have none
 
 	key ed25519.PrivateKey // what Params.Key has returned for this handshake
 
-	dataEnds, controlEnds ktls.Ends // of the TLS handshakes, with certificates or without
+	dataEnds, controlEnds ktls.Ends // The channel bindings of the two TLS handshakes, with certificates or without.
 
 	peerIsUnverified bool // the peer has called from an address that no path names
-	isUnverified     bool // the peer says that of us
+	isUnverified     bool // The peer says that we have called from such an address.
 
-	chunked bool // the sockets are a lane
-	joins   bool // of a connection that is up
+	chunked bool // The streams are sent in chunks, for load-balance-paths (balance.go).
+	joins   bool // The sockets are a further path of a connection that is up.
 	chunks  chunks
 }
 
@@ -245,7 +251,7 @@ func (a *attempt) try(ctx, turn context.Context, paths []route.Path) bool {
 		return true
 	}
 	if a.begun() {
-		turn = ctx // the peer is there: one more connect would only cross its own
+		turn = ctx // The peer is there, so Retry must not start another connect, which would cross the peer's.
 	}
 	for a.accept(ctx, turn) {
 	}
@@ -279,9 +285,9 @@ func (a *attempt) connect(ctx context.Context, paths []route.Path) {
 // established reports whether both sockets are connected, and still are a while later, because the peer may have
 // replaced a socket that crossed another. Mirrors connection_established, which always waits.
 //
-// The wait is left out in two cases. If we have dialed one socket and then accepted the other with none between, the
-// peer has dialed after it took ours, and keeps both. And a peer that begins the handshake has made sure of its
-// sockets.
+// The wait is left out in two cases. If we have dialed one socket and then accepted the other without a crossing, the
+// peer has dialed after it accepted ours, and keeps both. And a peer that begins the handshake has checked its sockets
+// already.
 func (a *attempt) established(ctx context.Context) bool {
 	if a.data == nil || a.control == nil {
 		return false
@@ -328,7 +334,7 @@ func (a *attempt) accept(ctx, turn context.Context) (again bool) {
 func (a *attempt) acceptTimeout() time.Duration {
 	d := a.p.ConnectInt
 	switch {
-	case a.crossings == 0 && a.namesItself() && a.begun(): // the other stream may be ours to make
+	case a.crossings == 0 && a.namesItself() && a.begun(): // The peer may be unable to dial us, so we may have to dial the other stream too.
 		d = min(d, a.p.SockCheckTimeo)
 	case a.crossings > 0 || a.hurry:
 		d = min(d, crossedWait)
@@ -353,7 +359,7 @@ func (a *attempt) yields() bool {
 	switch {
 	case a.crossings > addressesDecide:
 		return a.p.coin()
-	case a.isOnOtherPath: // each would compare the addresses of another path
+	case a.isOnOtherPath: // The two nodes would compare the addresses of different paths.
 		return a.p.NodeID > a.p.PeerNodeID
 	}
 	return a.path.Local.Compare(a.path.Remote) > 0

@@ -15,6 +15,11 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
+// This file does the handshake on two connected sockets, before a transport.Link gets them. The nodes greet each other
+// (greeting.go), start encryption if both offer it (encryption.go, tls.go), check the peer's key (identity.go), agree
+// on a level, which is the protocol version with its feature flags, and authenticate by the shared secret unless the
+// encryption has done that. An error that is a *Refused is final, and after any other one Dial tries again.
+
 const (
 	level84  = 101 // the last of 8.4's dialect
 	level110 = 110 // the first with node ids and more than one peer
@@ -173,7 +178,8 @@ func (a *attempt) authenticate(ctx context.Context, l wire.Level, alg string) er
 	return nil
 }
 
-// reason returns the text of err without its consequence, follows, which the caller states itself.
+// reason returns the text of err without the suffix that the wrapped error follows has added. The caller states that
+// consequence itself.
 func reason(err, follows error) string {
 	return strings.TrimSuffix(err.Error(), ": "+follows.Error())
 }
@@ -203,8 +209,8 @@ func (a *attempt) prove(ctx context.Context, l wire.Level, st *auth.State) error
 	return st.OnResponse(got)
 }
 
-// expect reads a packet of bytes. Another packet, or an impossible size, is an
-// error that wraps otherwise.
+// expect reads a packet with the code c, and returns its body. For another packet, or an impossible size, it returns an
+// error that wraps the argument otherwise.
 func (a *attempt) expect(ctx context.Context, l wire.Level, c wire.Code, name string, otherwise error) ([]byte, error) {
 	h, err := a.header(ctx, l)
 	if err != nil {

@@ -38,7 +38,7 @@ var (
 func (a *attempt) isEncrypted() bool { return a.p.TLS != nil || a.secret != nil }
 
 func (p *Params) knownKey() ed25519.PublicKey {
-	if p.KeyStore == nil || p.TLS == nil && p.Encryption == nil { // Under 'tls no' our own administrator does without.
+	if p.KeyStore == nil || p.TLS == nil && p.Encryption == nil { // With 'tls no' our own administrator has turned encryption off, so no key is demanded.
 		return nil
 	}
 	return p.KeyStore.Known()

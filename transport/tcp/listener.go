@@ -17,6 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file accepts the peers' connections. One listener serves all Dials that wait at one local address, and each such
+// Dial is a waiter. The listener gives an accepted socket to the waiter whose path has the socket's source address. If
+// the address does not tell, the node-id in the first packet does (shared.go, caller.go).
+
 // listeners are the open ones of a Connector, by local address.
 type listeners struct {
 	mu     sync.Mutex
@@ -24,7 +28,7 @@ type listeners struct {
 	kept   map[netip.AddrPort]int // How many owners keep each port. Such a port is not given up while nobody waits.
 	keptBy map[any][]netip.AddrPort
 
-	waiters []*waiter // all, also those who can listen nowhere
+	waiters []*waiter // All waiters, including those that can listen at no address.
 }
 
 // listener accepts connections for all Dials that wait at one local address.
@@ -34,11 +38,11 @@ type listener struct {
 	netns   route.Namespace
 	ln      *net.TCPListener
 	waiters []*waiter     // in the order they came
-	paused  chan struct{} // closed when somebody waits again; nil: it listens
+	paused  chan struct{} // It is nil while the listener listens. Otherwise it is closed when a Dial waits here again.
 	log     zerolog.Logger
 	noted   time.Time // when a stranger was last logged
 
-	unsorted int       // connections that dispatchByName has
+	unsorted int       // How many accepted sockets wait for their first packet in dispatchByName.
 	callers  []*caller // in the order they came
 }
 
@@ -95,7 +99,7 @@ func (l *listener) run() {
 	}
 }
 
-// dispatch finds out whose c is.
+// dispatch finds the waiter to which an accepted socket belongs.
 func (l *listener) dispatch(c *net.TCPConn) {
 	l.all.mu.Lock()
 	defer l.all.mu.Unlock()

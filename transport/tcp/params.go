@@ -23,23 +23,23 @@ type Params struct {
 	Local, Remote netip.AddrPort // the one path, where there are no Paths
 	Paths         []route.Path   // the preferred one first
 
-	ConnectInt     time.Duration // connect-int: of one connect, and between two of them; default 10 s
-	PingTimeo      time.Duration // ping-timeout; the peer has four of it for each packet of the handshake; default 500 ms
+	ConnectInt     time.Duration // connect-int, the limit of one connect and the pause between two. The default is 10 s.
+	PingTimeo      time.Duration // ping-timeout. Each packet of the handshake may take four times that. The default is 500 ms.
 	SockCheckTimeo time.Duration // sock-check-timeo: the wait before both sockets are checked again; default PingTimeo
 
-	CramAlg   string // cram-hmac-alg, "": only another urbd can prove the secret
+	CramAlg   string // cram-hmac-alg. If it is empty, only another urbd can prove the secret.
 	Secret    string // shared-secret
 	AnySecret bool   // the peer may have another Secret; it does not go with CramAlg
 	// WaivesSecret admits a peer that cannot be asked for Secret, because it does not encrypt and there is no CramAlg.
 	WaivesSecret bool
 
 	// These three say who the nodes are (identity.go).
-	Key      func() ed25519.PrivateKey // of this node, asked for each handshake; it must not wait; nil, or a nil key: it shows none
-	KeyStore KeyStore                  // nil: any machine is taken for the peer
-	Resource string                    // its name on this node
+	Key      func() ed25519.PrivateKey // It returns this node's key for each handshake, without waiting. With no key the node shows none.
+	KeyStore KeyStore                  // If it is nil, any machine is taken for the peer.
+	Resource string                    // The resource's name on this node.
 
-	TLS        *ktls.Options  // with certificates; nil: none
-	Encryption *Encryption    // without certificates; nil: in clear, unless there is TLS
+	TLS        *ktls.Options  // Encryption with certificates, or nil.
+	Encryption *Encryption    // Encryption without certificates. If it and TLS are nil, the connection is in clear.
 	Balance    *lanes.Options // load-balance-paths; nil: one path at a time
 
 	// Roams says that one of the nodes may be behind address translation, or change its address. The peer may then call
@@ -51,7 +51,7 @@ type Params struct {
 	Renewal bool
 
 	NodeID, PeerNodeID uint8 // told and checked from level 110 on
-	Connections        int   // configured in the resource: more than one needs level 110
+	Connections        int   // How many connections the resource has. More than one needs protocol version 110.
 
 	MinVersion, MaxVersion uint32 // offered; default 100 to 101
 	Features               uint32 // offered, wire.FF*; default wire.Features84 if MaxVersion is 0
@@ -84,7 +84,7 @@ type Result struct {
 	Renewable     bool          // the connection is encrypted, and the peer takes part in a transport.Renewal
 
 	Encrypted bool
-	Ciphers   usertls.Pair // If it has any, nothing may pass the descriptors without them. A transport.Renewal gives them to the Link.
+	Ciphers   usertls.Pair // If it is set, all I/O on the descriptors must go through it. A transport.Renewal gives it to the Link.
 	Secret    []byte       // for Encryption.Joins; nil unless the connection is encrypted without certificates
 
 	Lanes *lanes.Bundle // owns the descriptors where the load is balanced, else nil

@@ -20,7 +20,7 @@ var errOvertaken = errors.New("the peer connected first")
 
 // headStart is how long a path is tried alone.
 func (a *attempt) headStart() time.Duration {
-	if a.begun() { // it has just worked, and another one would cost the stream that we have
+	if a.begun() { // The first path has just worked, and another one would cost the stream that we have.
 		return a.p.PingTimeo
 	}
 	return a.p.PingTimeo / time.Duration(4*len(a.p.Paths))

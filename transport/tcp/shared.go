@@ -46,7 +46,7 @@ func (l *listener) dispatchByName(c *net.TCPConn, timeout time.Duration) {
 	for w, path := range l.expecting(c) {
 		switch {
 		case err != nil:
-		case h.Length == 0: // one of them is there
+		case h.Length == 0: // One of the peers at this address is up, but has not named itself, so we dial now.
 			w.again()
 		case h.Length == named+uint32(w.p.PeerNodeID) && w.offer(socket{c, path}):
 			return

@@ -14,10 +14,10 @@ import (
 type waiter struct {
 	all   *listeners
 	p     Params
-	at    []*listener // that accept for it
+	at    []*listener // The listeners that accept for the waiter.
 	conns chan socket
-	again context.CancelFunc // ends its turn
-	calls *calls             // nil: the peer comes only from the addresses of its paths
+	again context.CancelFunc // It ends the current try, so that the Dial connects again at once.
+	calls *calls             // It takes calls from unknown addresses (caller.go). It is nil if those are not allowed.
 }
 
 // socket is a TCP connection that is no stream yet.

@@ -7,6 +7,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file sends and receives a whole out-of-sync bitmap, as two nodes do before a resync. The bitmap travels in
+// order, as a series of packets. Each is either a P_COMPRESSED_BITMAP with run lengths (rle.go), or, where those would
+// be longer, a P_BITMAP with a plain chunk of 64-bit words. If the last packet was plain, an empty P_BITMAP ends the
+// series.
+
 const (
 	wordBits  = 64
 	wordBytes = 8
@@ -25,9 +30,9 @@ type BitmapSender struct {
 type bitmapState uint8
 
 const (
-	bitmapRuns    bitmapState = iota // bits left, or an empty plain transfer
+	bitmapRuns    bitmapState = iota // Bits are left to send, or the bitmap is empty and nothing has been sent yet.
 	bitmapDone                       // nothing left
-	bitmapClosing                    // a plain chunk was the last: its empty end is due
+	bitmapClosing                    // The last bits went in a plain chunk, so an empty P_BITMAP has to follow.
 )
 
 // NewBitmapSender prepares to send a bitmap of n bits; rle is the option use-rle.

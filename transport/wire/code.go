@@ -97,7 +97,7 @@ const (
 	PAbsence Code = 0x7502
 	// PNewSocket says that the stream goes on in a new socket. Only transports see it.
 	PNewSocket Code = 0x7503
-	// PVote has a node's part in the record of a volume, in Packet.Bytes.
+	// PVote has a node's report in the Paxos agreement on a volume's Primary (package record), in Packet.Bytes.
 	PVote Code = 0x7504
 	// PALSeq has the sequence numbers of both nodes' activity logs, in Packet.Bytes.
 	PALSeq Code = 0x7505
@@ -107,7 +107,8 @@ const (
 	// PFound says that a verify between the sender and a third node has found that the range differs. After a
 	// comparison, Flags may have a bit for each node whose copy differs from the receiver's.
 	PFound Code = 0x7511
-	// PRSKept answers a resync request without data, because both nodes keep their versions of the block.
+	// PRSKept answers a resync request without data. A verify has found that the block differs, and both nodes keep
+	// their versions until an administrator chooses one.
 	PRSKept Code = 0x7512
 	// PCompare has the receiver read a range after all earlier writes to it, for a comparison of the replicas.
 	PCompare Code = 0x7513

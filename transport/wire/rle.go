@@ -7,6 +7,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file has DRBD's run-length encoding of a bitmap, the body of a P_COMPRESSED_BITMAP. Runs of clear and of set
+// bits alternate, and the length of each is a variable-length integer (VLI) in a stream of bits. bitmap.go calls it for
+// each packet.
+
 // BitSource is a bitmap that can be asked for its runs.
 type BitSource interface {
 	// NextSet returns the first set bit at or behind from, and any number not

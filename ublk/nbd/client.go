@@ -10,6 +10,10 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
+// This file receives and parses the requests of one NBD client, on the thread of the queue's io_uring. Each request
+// takes one or more of the queue's tags, which are request slots with a buffer (queue.go). A client for which no tag is
+// free stops reading its socket until one is. request.go begins the requests, and reply.go sends the answers.
+
 // recvBytes is the size of a client's receive buffer. A larger one would not be faster, because the data of a write
 // that land in it have to be copied to the tag's buffer.
 const recvBytes = 64 << 10
@@ -25,19 +29,19 @@ type client struct {
 	fd   int
 	agreed
 	who  *Client
-	gone func(error) // called with err when it is closed
+	gone func(error) // It is called with err when the client has been closed.
 	left *Waiting    // the state in which the client came to this queue
 
 	mem      *uring.Mem
 	buf      []byte
 	from, to int
 	write    payload
-	flying   bool // a receive
-	empty    bool // nothing was left in the socket
-	waits    bool // for a tag
-	needs    int  // tags, for what is next
+	flying   bool // A receive is in the ring.
+	empty    bool // The last receive left nothing in the socket.
+	waits    bool // The client waits for free tags.
+	needs    int  // How many tags it needs to go on.
 
-	held    int // tags
+	held    int // How many tags it has.
 	out     replies
 	leaving bool // NBD_CMD_DISC is next in buf: the client ends when all before it is answered
 	ended   bool
@@ -46,11 +50,11 @@ type client struct {
 
 // payload tracks the data of a write while they arrive.
 type payload struct {
-	head   uint16 // the request's tag; none: the data are of no use
-	tag    uint16 // of the piece that is filled, none: the next one has none yet
-	got    int    // bytes of that piece
-	rest   uint32 // bytes behind that piece
-	sector uint64 // of the piece
+	head   uint16 // The request's first tag. With none, the data are skipped, or no write is arriving.
+	tag    uint16 // The tag of the piece that is being filled, or none if the next piece has no tag yet.
+	got    int    // How many bytes of that piece have arrived.
+	rest   uint32 // How many bytes of the write follow that piece.
+	sector uint64 // The first sector of that piece.
 }
 
 // newClient makes a client of a waiting connection, whose descriptor it takes over.
@@ -92,7 +96,7 @@ func (c *client) received(res int32, flags uint32) {
 	switch {
 	case c.ended:
 		return
-	case res == -int32(unix.EINTR) || res == -int32(unix.EAGAIN) || res == -int32(unix.ECANCELED): // the last by rest
+	case res == -int32(unix.EINTR) || res == -int32(unix.EAGAIN) || res == -int32(unix.ECANCELED): // Queue.halt cancels receives.
 	case res == 0 && c.held > 0:
 		c.end(errHungUp)
 		return
@@ -145,7 +149,7 @@ func (c *client) parse() {
 	if c.ended || c.q.quiescing {
 		return
 	}
-	c.to = copy(c.buf, c.buf[c.from:c.to]) // less than a request
+	c.to = copy(c.buf, c.buf[c.from:c.to]) // Less than a request header is left.
 	c.from = 0
 	c.receive()
 }
@@ -164,7 +168,7 @@ func (c *client) room(n int) bool {
 // waits for a tag.
 func (c *client) data() (more, ok bool) {
 	w := &c.write
-	if w.head == none { // skipped
+	if w.head == none { // The write was refused, so its data are skipped.
 		n := min(int(w.rest), c.to-c.from)
 		c.from += n
 		w.rest -= uint32(n)
@@ -194,7 +198,7 @@ func (c *client) data() (more, ok bool) {
 	return false, true
 }
 
-// piece gives the payload's tag its share of what is to come.
+// piece sets the length of the tag that takes the next piece of the write.
 func (c *client) piece() {
 	n := min(c.write.rest, c.q.e.MaxIO)
 	c.q.tags[c.write.tag].bytes = n

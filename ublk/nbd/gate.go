@@ -13,8 +13,12 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// Gate decides whether a client may use the export. The client is told its error. It may block until ctx ends.
-// Meanwhile the client is one of Clients, but Claim may turn it away.
+// This file decides whether a client may use the export, at the end of its handshake. The owner of the server supplies
+// a Gate, which may take its time, for example to promote the node. A client waits "at the gate" while that function
+// runs, and has seen no data yet.
+
+// Gate decides whether a client may use the export. If it returns an error, the client is refused with that text. It
+// may block until ctx ends. Meanwhile Server.Clients lists the client, but Server.Claim may turn it away.
 type Gate func(ctx context.Context, who Client) error
 
 // errClosed is the refusal for clients that come while the export may not be used.
@@ -89,8 +93,8 @@ func (s *Server) note(who *Client, turnAway context.CancelCauseFunc) bool {
 	return true
 }
 
-// clearGate ends the wait of the clients at the gate, if there are no others. The gate may have admitted one of them
-// already, and that one stays. s.mu is held.
+// clearGate turns away the clients that wait at the gate, unless there are admitted clients too. The gate may have
+// admitted one of them a moment ago, and that one stays. s.mu is held.
 func (s *Server) clearGate() {
 	if len(s.atGate) < len(s.clients) {
 		return

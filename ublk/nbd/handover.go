@@ -11,6 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file passes a server with its connected clients to the next daemon, so that an upgrade does not disconnect them.
+// The old process calls Quiesce and Freeze, closes the queue, and calls HandOver. The new process calls Inherit, Attach
+// and Resume. quiesce.go saves and restores the state of each client.
+
 // HandoverState is what another process needs to go on with a server. It is passed together with descriptors: the
 // listening socket, and one for each client. It travels as gob, also between releases, so the names of its fields, and
 // of the fields of the types within it, must not change.

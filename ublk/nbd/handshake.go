@@ -32,7 +32,7 @@ type handshake struct {
 	admit func(name string) error // called when the client is to use an export
 	got   agreed
 	stage stage
-	in    []byte // of the client's next message
+	in    []byte // The bytes that have arrived of the client's next message.
 	out   []byte
 }
 

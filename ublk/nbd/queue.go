@@ -11,6 +11,11 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
+// This file has the tags through which the requests of all NBD clients reach the engine, which is the queue's Sink. A
+// tag is a request slot with a buffer of Export.MaxIO bytes, as in ublk. A larger read or write is split into pieces
+// with a tag each. The first of those tags, the head, has the state of the whole request, and the reply is sent when
+// all pieces are complete. A discard or a zeroing uses one tag for all its pieces, one after the other.
+
 // Op is what a Request does.
 type Op uint8
 
@@ -49,20 +54,20 @@ const none = ^uint16(0)
 // tag is a piece of a client's request, or all of it.
 type tag struct {
 	client *client
-	bytes  uint32 // in its buffer, or of the operation
-	sector uint64 // where they begin
-	head   uint16 // the request's first tag, which answers
-	next   uint16 // of a read: the piece behind this one
-	owned  bool   // the sink has it
+	bytes  uint32 // The length of the piece. For a read or a write, so many bytes of its buffer are used.
+	sector uint64 // The first sector of the piece.
+	head   uint16 // The request's first tag.
+	next   uint16 // For a read: the tag of the next piece, or none.
+	owned  bool   // The sink has the tag, and has not completed it yet.
 
-	// Of the first tag.
+	// The remaining fields are valid only in the request's first tag.
 	op       Op
 	fua      bool
 	mayUnmap bool
 	status   bool // it asks for the block status
 	errno    int32
 	left     int    // pieces that are not done
-	rest     uint64 // of a discard or zeroing: bytes behind the piece
+	rest     uint64 // For a discard or a zeroing: how many bytes follow the current piece.
 	n        uint32 // bytes that were asked for
 	cookie   uint64
 }
@@ -81,15 +86,15 @@ type Queue struct {
 	free []uint16 // a stack
 	used bool     // memory was touched since it was given back
 
-	moved map[uint16][]byte // buffers of tags by Renew; nil: none
+	moved map[uint16][]byte // The tags that Renew has given another buffer. It is nil if there are none.
 
 	clients  []*client // by slot; nil if the slot is free
-	waiting  []*client // for a free tag
+	waiting  []*client // The clients that wait for free tags, oldest first.
 	isWaking bool
 
 	owned     int             // tags that the sink has
-	quiescing bool            // no more requests are read
-	frozen    bool            // nor replies sent: what is left is the next queue's
+	quiescing bool            // No more requests are read.
+	frozen    bool            // No replies are sent either. What is unfinished is left to the next queue.
 	quiesced  chan<- struct{} // closed when the queue is quiesced or frozen; nil if nobody waits for that
 	keep      func(*Waiting)  // takes clients of a frozen queue
 
@@ -332,7 +337,7 @@ func (q *Queue) join(all []*client) {
 		c.left = nil
 	}
 	q.endPredecessors(all)
-	for _, c := range all { // all have the tags that they had
+	for _, c := range all { // Parsing begins only now, when all clients have got back the tags that they had.
 		if c.q == q {
 			c.parse()
 			c.settle()

@@ -6,9 +6,10 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// A queue that ends as planned is quiesced first: it reads no more requests, and answers those that it has. Then it is
-// frozen. What is still under way then stays with the client: replies that the client does not read, and requests that
-// the sink cannot finish. The next queue goes on from there.
+// This file lets clients outlast their queue, as at an upgrade. A queue that ends as planned is quiesced first: it
+// reads no more requests, and answers those that it has. Then it is frozen, and does nothing any more. What is still
+// under way at that point is saved in a Waiting for each client: replies that the client has not read, and requests
+// that the sink could not finish. The next queue goes on from there.
 
 // Waiting is the state of a client between two queues.
 type Waiting struct {
@@ -90,7 +91,7 @@ func (c *client) leave() *Waiting {
 	for i := range q.tags {
 		t := &q.tags[i]
 		if t.client != c || q.tags[t.head].left == 0 {
-			continue // or its reply is among the others
+			continue // The tag is another client's, or its request is complete and its reply is in Replies.
 		}
 		l := leftTag{uint16(i), t.head, t.next, t.owned, t.op, t.fua, t.mayUnmap, t.errno, t.left, t.sector, t.rest, t.bytes, t.n, t.cookie, nil}
 		if op := q.tags[t.head].op; op == OpRead || op == OpWrite {

@@ -10,24 +10,28 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
+// This file sends the replies of one NBD client. A request whose pieces are all complete is queued by its first tag
+// (queue.go). One SENDMSG of io_uring is in flight at a time, and takes several replies. The data of a read are sent
+// straight from the tags' buffers, so the tags are freed only when the socket has taken them.
+
 const (
 	headSize   = 64      // room for a reply's header
-	batchBytes = 1 << 20 // of a SENDMSG: what is sent frees its tags
+	batchBytes = 1 << 20 // A SENDMSG takes no further replies beyond this size, because its tags stay in use until it ends.
 	atOnce     = 64 << 10
 )
 
 // replies has the pending replies of a client in their order, and the SENDMSG that takes them from the front.
 type replies struct {
-	ring        []uint16 // tags, a power of two
+	ring        []uint16 // The first tag of each queued reply. Its length is a power of two.
 	first, last uint32
-	heads       []byte // by place in the ring
+	heads       []byte // The memory for the header of each reply in ring.
 	msg         uring.Message
 
 	flying bool
 	raw    []byte // replies that an earlier queue has left, which go first
 	batch  uint32 // replies in the SENDMSG
 	bytes  int
-	ticket uint64 // how many SQEs the kernel has taken once it has taken this SENDMSG
+	ticket uint64 // The ring's count of submitted SQEs at which the kernel has this SENDMSG.
 }
 
 // powerOfTwo rounds n up.
@@ -64,7 +68,7 @@ func (c *client) answer(i uint16) {
 	case c.q.frozen:
 	case !r.flying:
 		c.send()
-	case r.last-r.first == r.batch+1 && r.bytes < batchBytes && c.q.ring.Stats().SQEs < r.ticket: // the kernel has not seen it
+	case r.last-r.first == r.batch+1 && r.bytes < batchBytes && c.q.ring.Stats().SQEs < r.ticket: // The kernel has not seen the SENDMSG yet, so it may still grow.
 		c.extend()
 	}
 }
@@ -203,7 +207,7 @@ func (c *client) sent(res int32) {
 		r.raw = nil
 	case c.q.frozen && (res >= 0 || res == -int32(unix.ECANCELED)):
 		r.raw = c.replyBytes(r.batch)[max(res, 0):]
-	case c.leaving: // it need not wait for its replies
+	case c.leaving: // A client that has sent NBD_CMD_DISC need not wait for its replies.
 		c.end(nil)
 		return
 	default:

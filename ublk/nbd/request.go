@@ -5,8 +5,8 @@ import "golang.org/x/sys/unix"
 // pieces is how many buffers n bytes take.
 func pieces(n, size uint32) int { return int((uint64(n) + uint64(size) - 1) / uint64(size)) }
 
-// tagsFor is how many tags a request needs to begin. A read needs all its memory: its
-// data are sent in order. A write's pieces come one by one.
+// tagsFor returns how many tags a request needs to begin. A read needs all its buffers at once, because its data are
+// sent in one reply. A write takes a tag for each piece as the data arrive.
 func (q *Queue) tagsFor(h *header) int {
 	if h.cmd == cmdRead && h.n <= q.largest() {
 		return max(pieces(h.n, q.e.MaxIO), 1)
@@ -87,7 +87,7 @@ func (c *client) read(head uint16, h *header) {
 	}
 }
 
-// begin makes ready for a write's data. Those of a refused one are skipped.
+// begin prepares to receive the data of a write. The data of a refused write are skipped.
 func (c *client) begin(i uint16, h *header) {
 	t := &c.q.tags[i]
 	t.op = OpWrite

@@ -18,6 +18,11 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
+// This file has the Server, which listens on the Unix socket and keeps the list of clients. Each new connection gets a
+// goroutine for its handshake, and is then passed to the Queue, which serves requests on the engine's thread. The
+// Server outlasts its queue: while the engine is being replaced, the clients stay connected and wait for the next
+// queue.
+
 // Config of a Server.
 type Config struct {
 	Path     string      // of the socket, at most 106 bytes
@@ -28,17 +33,17 @@ type Config struct {
 
 // Client is a program that uses an export.
 type Client struct {
-	PID   int    // it may have ended, and left its socket to another or to the kernel
+	PID   int    // The process that has connected. It may have ended, and left its socket to another one or to the kernel.
 	Name  string // of the process as it connected
 	Since time.Time
 
-	ReadOnly bool // it asked for the export by such a name
+	ReadOnly bool // The client has asked for the export by the name "read-only".
 }
 
 // Server offers one export on a socket. Its methods may be called from any goroutine.
 type Server struct {
 	cfg  Config
-	gate Gate // nil: everybody may
+	gate Gate // If it is nil, every client is admitted.
 
 	mu         sync.Mutex
 	e          Export
@@ -46,12 +51,12 @@ type Server struct {
 	queue      *Queue
 	clients    []*Client           // the admitted clients, until their last request is done
 	changed    chan struct{}       // closed when clients changes
-	notify     func()              // called then, with mu held; nil: nobody wants to know
+	notify     func()              // It is called at such a change, with mu held. It may be nil.
 	lost       func(Client, error) // see NotifyLoss
 	open       bool                // the queue takes clients
 	waiting    []*Waiting          // the clients that wait for a queue
 	claimed    bool
-	written    bool                                // a client came for writing since there were none
+	written    bool                                // A writing client has been admitted since there were last no clients.
 	handshakes sync.WaitGroup                      // goroutines of accept and handshakes
 	conns      map[net.Conn]context.CancelFunc     // the connections in their handshake; the function ends the wait at the gate
 	atGate     map[*Client]context.CancelCauseFunc // These clients wait for the gate's answer. The function ends that wait.
@@ -78,8 +83,8 @@ func (s *Server) NotifyLoss(f func(who Client, why error)) {
 	s.lost = f
 }
 
-// Attach makes the queue of the engine whose thread calls it. The server has one queue
-// at a time, which takes clients from Resume on: until then they wait.
+// Attach makes a queue for the engine on whose thread it is called. The server has one queue at a time. Clients wait
+// until Resume lets that queue take them.
 func (s *Server) Attach(r *uring.Ring, sink Sink) (*Queue, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +157,7 @@ func (s *Server) keep(w *Waiting) {
 // longestPath is what sockaddr_un holds beside the final zero.
 const longestPath = 107
 
-// Listen makes the socket. Its queue is attached.
+// Listen creates the socket, and begins to accept clients. A queue must be attached already.
 func (s *Server) Listen() error {
 	dir, name := filepath.Split(s.cfg.Path)
 	hidden := filepath.Join(dir, "."+name) // until its owner and mode are right
@@ -190,7 +195,7 @@ func (s *Server) accept(l *net.UnixListener) {
 	for {
 		slots <- struct{}{}
 		c, err := l.AcceptUnix()
-		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) { // by Stop, by Rest
+		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) { // Stop closes the listener, and Quiesce sets its deadline.
 			return
 		}
 		if err != nil { // no descriptor is free: one may be in a moment
@@ -210,7 +215,7 @@ func (s *Server) resumeHandshake(w *Waiting) {
 	f := os.NewFile(uintptr(w.fd), "client")
 	c, err := net.FileConn(f)
 	_ = f.Close()
-	if err == nil { // or there was no descriptor for it: the client sees that
+	if err == nil { // Otherwise no descriptor was free, and the client sees its connection end.
 		s.welcome(c.(*net.UnixConn), &handshake{stage: w.Shaking, got: agreed{w.Structured, w.Allocation}, in: w.Read})
 	}
 }
@@ -227,7 +232,7 @@ func (s *Server) welcome(c *net.UnixConn, h *handshake) {
 		who, err = s.admit(ctx, c, name == readOnlyName)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		e.Size = s.e.Size // the gate may have waited for one
+		e.Size = s.e.Size // The size may have changed while the client waited at the gate.
 		return err
 	}
 	s.mu.Lock()
@@ -258,7 +263,7 @@ func (s *Server) limit(c net.Conn) {
 	read, write := now.Add(handshakeTimeout), now.Add(handshakeTimeout)
 	if s.isQuiesced {
 		read, write = past, now.Add(answerTimeout)
-	} else if s.listener == nil { // by Stop
+	} else if s.listener == nil { // Stop was called.
 		read, write = past, past
 	}
 	if read.Equal(past) {

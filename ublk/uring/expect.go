@@ -10,9 +10,9 @@ import (
 // of most kernels, so that no hardware timer has to be programmed for it.
 const shortWait = 5 * time.Millisecond
 
-// Wait describes a wait for one completion beyond the Sure ones. Sure completions are those that come during their
-// submission and need no reaction, such as that of a send to a socket with room. The thread need not wake for them
-// alone. If one of them is late, the wait ends after 5 ms.
+// Wait describes a wait for one completion beyond the Sure ones. Sure counts the completions that are expected during
+// their submission and need no reaction, such as that of a send to a socket with room. The thread need not wake for
+// them alone. If one of them is late, the wait ends after 5 ms.
 type Wait struct {
 	Sure    uint32
 	Timeout time.Duration // negative: for ever; 0: only run what is ready

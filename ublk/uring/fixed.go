@@ -19,7 +19,7 @@ type region struct {
 	ring   *Ring
 	mem    *Mem
 	stride int
-	slot   int      // of the first stride
+	slot   int      // The slot of the first stride in the ring's table of registered buffers.
 	used   []uint32 // by stride: bytes that an operation wanted
 	have   []uint32 // by stride: bytes that are registered
 	failed bool     // the kernel refused one: nothing more is registered
@@ -82,8 +82,8 @@ func (r *Ring) Fixed(b []byte) (index uint16, ok bool) {
 	return 0, false
 }
 
-// want registers the first n bytes of a stride, rounded up to a power of two, if
-// somebody wanted as much before.
+// want registers the first n bytes of stride i, rounded up to a power of two, if an earlier operation has used as many.
+// It reports whether they are registered now.
 func (x *region) want(i int, n uint32) bool {
 	page := uint32(unix.Getpagesize())
 	n = max(1<<bits.Len32(n-1), page)

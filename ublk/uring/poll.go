@@ -10,6 +10,10 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
+// This file lets a busy thread spin for completions before it sleeps, because a wake-up can take longer than a fast
+// disk or network. To keep a processor means that the thread holds on to its P of Go's scheduler while it waits
+// (expect.go).
+
 // pollers counts the threads that poll; mayPoll is how many may, and pollLimit for how long.
 var (
 	pollers, mayPoll atomic.Int32

@@ -10,6 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file applies the activity log after a crash: it marks the log's extents in the bitmap toward all peers, and then
+// empties the log. It also has the other changes that are made to the bitmap directly on the device. A void bitmap is
+// one that the superblock declares untrustworthy, because a move or an overwrite of the meta data was interrupted.
+
 func sectors(bytes uint64) unit.Sector { return unit.SectorsOf(bytes) }
 
 // ReplayAL reads the activity log of the device.

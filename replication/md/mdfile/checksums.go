@@ -9,12 +9,12 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file decides whether a disk has checksums, and keeps the epoch in their label equal to the one in the
-// superblock.
+// This file decides whether a disk has stored checksums of its blocks. They lie in an area just below the internal meta
+// data, and one block of that area, the label, describes them. The checksum epoch is a random number, and the stored
+// checksums are valid only if the label and the superblock have the same one.
 //
-// A disk wants checksums if its superblock says so, or if that has no epoch and a label lies beyond the agreed size.
-// The disk has checksums if their area leaves the volume all the space that it needs. The stored checksums are valid
-// only if label and superblock have the same epoch.
+// A disk wants checksums if its superblock says so, or if the superblock has no epoch and a label lies beyond the
+// agreed size. The disk has checksums if their area leaves the volume all the space that it needs.
 
 // Needs says how much of a disk its volume needs.
 type Needs struct {
@@ -60,11 +60,9 @@ func CreateWithChecksums(p Location, sb md.Superblock, needs unit.Sector, isBlan
 	})
 }
 
-// PlanChecksums decides at an attach which checksums the disk has, and returns nil for none. The volume then must not
-// be larger than the start of their area. asked is as in Needs, and a new epoch is made from random.
-//
-// If the epoch changes, PlanChecksums stores the superblock. So no data are written under an epoch that is no longer
-// valid.
+// PlanChecksums decides at an attach which checksums the disk has, and returns nil for none. With checksums, the volume
+// must end before their area. asked is as in Needs, and a new epoch is made from random. If the epoch changes,
+// PlanChecksums stores the superblock, so that no data are written under an epoch that is no longer valid.
 func (f *File) PlanChecksums(random uint64, asked ...unit.Sector) (*checksum.Plan, error) {
 	needs := Needs{Used: f.Super.EffectiveSize, Asked: asked}
 	if needs.Used == 0 && !f.Super.ChecksumEpoch.IsActive() { // The disk was never attached, and may have data anywhere.
@@ -116,11 +114,12 @@ func (f *File) label(size unit.Sector) (area checksum.Area, label checksum.Label
 	return area, label, ok
 }
 
-// EraseChecksums zeroes the checksums of a disk that gives them up, so that nothing of them is left where the volume may grow.
-// It does nothing without a label, or if their area has become a part of a volume of the given size. It erases only the
-// label if the area may have data: with a size of 0, or without an epoch, because an old dump may then have given the size.
+// EraseChecksums zeroes the checksums of a disk that gives them up, so that nothing of them is left where the volume
+// may grow. It does nothing without a label, or if their area has become a part of a volume of the given size.
 //
-// The label goes last, so that a later call completes what an interruption has left.
+// It erases only the label if the area may hold data. That is the case if size is 0, or if the superblock has no epoch,
+// because the size may then come from an old dump. The label is erased last, so that a later call completes an
+// interrupted one.
 func (f *File) EraseChecksums(size unit.Sector) error {
 	area, _, ok := f.label(size)
 	if !ok {

@@ -139,9 +139,9 @@ func (f *File) overwrite(writeBitmap func() error) error {
 	return f.Store()
 }
 
-// invalidateOld makes sure that no earlier superblock vouches for what f is going to overwrite. If the old superblock
-// opens and its data stay intact, invalidateOld keeps its UUIDs, declares its bitmap void and returns true. Any other
-// superblock is wiped, because another version of the software might accept it.
+// invalidateOld makes sure that no earlier superblock declares valid what f is going to overwrite. If the old
+// superblock opens and its data stay intact, invalidateOld keeps its UUIDs, declares its bitmap void and returns true.
+// Any other superblock is wiped, because another version of the software might accept it.
 func (f *File) invalidateOld() (isVoid bool, err error) {
 	old, err := Open(f.Location)
 	if bad, ok := errors.AsType[*md.Error](err); ok && bad.Problem == md.NoSignature {

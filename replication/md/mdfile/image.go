@@ -8,6 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file has the meta data as a value in memory, apart from any device. A dump is printed from an Image and parsed
+// into one, and the methods here convert it before it is restored. A slot is the bitmap toward one peer. A slot without
+// an owner marks every block written since day 0, the generation that all new, zeroed disks of a volume share.
+
 // Image is what a dump says: a superblock without geometry, and the bitmap slots.
 type Image struct {
 	Super      md.Superblock

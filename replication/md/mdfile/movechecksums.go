@@ -13,8 +13,8 @@ import (
 // No superblock has an active checksum epoch during the move, and the new epoch is stored last. So after an
 // interruption the next attach chooses another epoch, under which no stored checksum can report corruption.
 
-// carryChecksums calls change, which replaces the meta data f by to and stores the superblock of to. The checksums move before
-// that if the new meta data take a part of their area, and afterwards otherwise.
+// carryChecksums calls change, which replaces the meta data f by the meta data to, and stores their superblock. The
+// checksums move before that call if the new meta data take a part of their area, and otherwise after it.
 func (f *File) carryChecksums(to *File, change func() error) error {
 	from := f.StoredChecksums()
 	if from == nil || to.Layout.Bitmap == f.Layout.Bitmap {

@@ -10,8 +10,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// On disk the bitmap is a sequence of rows, each with one 32-bit word of every slot. More
-// slots make every row longer, so the whole bitmap has to be written anew.
+// This file adds bitmap slots to existing meta data, so that a volume can have more peers with a disk. On disk the
+// bitmap is a sequence of rows, each with one 32-bit word of every slot. More slots make every row longer, so the whole
+// bitmap has to be written anew. A slot without an owner has to mark every block written since day 0, the generation
+// that all new, zeroed disks of a volume share.
 
 const wordBytes = 4
 
