@@ -8,6 +8,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file reads and writes the file in which a Manager stores its record, the small value that the nodes of a
+// resource share. Writes are queued, and a newer value replaces one whose write has not begun.
+
 // CloseTimeout is how long a resource that goes down waits for the last write of the file.
 const CloseTimeout = time.Second
 

@@ -14,7 +14,12 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
-// RefuseInexact refuses an image that is not known to be the discarded side.
+// This file implements "urbdadm split-brain-image", which rebuilds the volume as the victim had it, so that files can
+// be recovered. The victim is the node whose changes were discarded in favour of the kept node's. The image is a copy
+// of the base, which is the present disk or a snapshot of it, with the victim's saved blocks written over it. It is
+// exact only if no other block has changed since, which a digest of the whole volume shows.
+
+// RefuseInexact returns the error for an image that may mix the discarded data with later writes.
 func RefuseInexact(why string) error {
 	return refusal.Because("%s", why).
 		Then("Name a snapshot of the lower disk from before the repair with --base. With --force, later writes show in the image, and may damage files in it.")
@@ -23,13 +28,13 @@ func RefuseInexact(why string) error {
 // Image says what is known of an image that was built.
 type Image struct {
 	IsExact       bool          // It has the digest that the volume had.
-	IsComplete    bool          // The blocks that only the kept node had changed were saved too.
-	CorruptBlocks CorruptBlocks // These came from the base.
+	IsComplete    bool          // The file also had the victim's content of the blocks that only the kept node had changed.
+	CorruptBlocks CorruptBlocks // The blocks of the base that fail their checksums.
 }
 
-// BuildImage creates the file path as a copy of base, which has the volume as it is now, with the saved blocks put
-// back. It fails and removes the file if the image does not match the digest in the header, or has a block of base that
-// fails its stored checksum, unless mayBeMixed is set.
+// BuildImage creates the file path as a copy of base with the saved blocks put back. Unless mayBeMixed is set, it fails
+// and removes the file in two cases: a block taken from base fails its stored checksum, or the image does not match the
+// digest in the header.
 func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bool) (built Image, err error) {
 	volume, err := os.Open(base)
 	if err != nil {

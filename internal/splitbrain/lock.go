@@ -13,9 +13,11 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// A repair creates a file in the run directory, and locks it while it runs. For each volume whose resync must not begin
-// yet there is a second file, into which the handler writes when it refuses. If the repair is killed, the lock is
-// released and no resync is blocked any more.
+// This file lets the repair of a split brain hold a resync back until it has saved the blocks that the resync would
+// overwrite. The repair creates a file in the run directory, and locks it while it runs. For each volume whose resync
+// must not begin yet there is a second file. The handler before-resync-target refuses the resync while both exist, and
+// writes into the second file to say so. If the repair is killed, the lock is released and no resync is blocked any
+// more.
 
 // progress is the content of the first file. It lets an interrupted repair be repeated although
 // the daemon, which has connected meanwhile, reports no split brain any more.

@@ -17,6 +17,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file runs the repair of a split brain on the victim, the node whose changes are discarded in favour of the kept
+// node's. It saves the victim's changed blocks, and then connects with the resync blocked, only to learn which blocks
+// the kept node has changed. It saves its own content of those too, and connects again for the real resync.
+
 // Node is the resource on this node, as urbdadm sees and changes it.
 type Node interface {
 	Look() (*control.Resource, error)
@@ -45,7 +49,8 @@ type Repair struct {
 
 	lock    *repairLock
 	volumes []*savedVolume
-	held    []*savedVolume // The peer's blocks have not been saved yet for these.
+	// The volumes whose resync is still blocked, because the blocks that the peer has changed are not saved yet.
+	held []*savedVolume
 }
 
 const (

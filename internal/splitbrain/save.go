@@ -17,6 +17,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file copies the blocks that the repair of a split brain is about to discard from the lower disk into a file;
+// savefile.go has the format. It takes the blocks from the on-disk bitmap, so the disk has to be detached. It runs
+// twice for each volume: for this node's own changes, and then for the blocks that only the peer has changed.
+
 // Disk says where a volume and its meta data are on this node.
 type Disk struct {
 	Volume     int

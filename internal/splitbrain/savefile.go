@@ -14,10 +14,14 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// A file of saved blocks begins with the line fileMagic and a line with the Header as package stored writes it.
-// Records follow: a byte offset (64 bits), a length (32 bits), the CRC-32C of these two and the
-// data (32 bits), all big-endian, and the data. A record without data ends a part of the file,
-// and its offset says which one.
+// This file has the format in which the repair of a split brain saves blocks. The victim is the node whose changes are
+// discarded, and the kept node is the one whose data stay. All saved data are the victim's own, as they were before the
+// resync overwrote them.
+
+// A file of saved blocks begins with the line fileMagic and a line with the Header as package stored writes it. Records
+// follow: a byte offset (64 bits), a length (32 bits), the CRC-32C of these two and the data (32 bits), all big-endian,
+// and the data. The records form two parts. Each part ends with a record of length 0, which has the part's number in
+// place of an offset.
 const (
 	fileMagic  = "urbd saved blocks, version 1\n"
 	recordHead = 16
@@ -28,8 +32,8 @@ const (
 type part uint64
 
 const (
-	ownBlocks  part = 1 // what the victim had changed
-	peerBlocks part = 2 // what only the node that was kept had changed
+	ownBlocks  part = 1 // The blocks that the victim had changed.
+	peerBlocks part = 2 // The victim's old content of the blocks that only the kept node had changed.
 )
 
 // castagnoli returns the table of CRC-32C. It is built at its first use, so that no command pays for it at its start.
@@ -37,12 +41,13 @@ func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 // Header says whose blocks a file has.
 type Header struct {
-	Resource string    `json:"resource"`
-	Volume   int       `json:"volume"`
-	Node     string    `json:"node"` // the victim
-	Kept     string    `json:"kept"`
-	Size     uint64    `json:"size"` // of the volume, bytes
-	Saved    time.Time `json:"saved"`
+	Resource string `json:"resource"`
+	Volume   int    `json:"volume"`
+	Node     string `json:"node"` // the victim
+	// The node whose data have stayed.
+	Kept  string    `json:"kept"`
+	Size  uint64    `json:"size"` // of the volume, bytes
+	Saved time.Time `json:"saved"`
 
 	// Digest is the SHA-256 of the whole volume before the repair. It is empty if the volume was larger than MaxDigested
 	// or had a bad sector, and in a file of urbd 0.4.

@@ -13,7 +13,8 @@ import (
 	"github.com/urbd/urbd/internal/folders"
 )
 
-// This file turns rows into paths, and finds the files of the rows.
+// This file turns rows into paths, and finds the files of a row. A Row (table.go) describes one kind of state file by a
+// pattern such as "votes/NAME/NODE.VOLUME", whose words in capitals stand for values.
 
 // A Root is a folder below which a node keeps files.
 type Root int

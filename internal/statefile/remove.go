@@ -14,7 +14,9 @@ import (
 	"github.com/urbd/urbd/internal/atomicfile"
 )
 
-// This file removes the files of a resource that is down.
+// This file removes the state files of a resource that is down. Each file's Row (table.go) says whether it is removed
+// or spared. The spared files hold saved blocks, which a scrub or a split-brain repair has overwritten on the disk.
+// They may be the only copy, so only Wipe deletes them.
 
 func isRemoved(r *Row) bool { return r.AtEnd == Removed }
 func isSpared(r *Row) bool  { return r.AtEnd == Spared }

@@ -14,7 +14,9 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// This file moves the files of a resource to another name.
+// This file moves the state files of a resource to another name. Each file's Row (table.go) says whether it follows,
+// stays or blocks the rename. A symbolic link records the intent before the first move, so that FinishRename can
+// complete a rename that a crash has interrupted.
 
 // moveFile is os.Rename, except in tests.
 var moveFile = os.Rename

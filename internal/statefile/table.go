@@ -1,5 +1,8 @@
 package statefile
 
+// This file lists every kind of file that urbd keeps on a node, each as one Row. Features take their paths from these
+// rows, and the code for renaming and destroying a resource goes by them.
+
 // A Row is one kind of file, folder, socket or link.
 type Row struct {
 	Root Root

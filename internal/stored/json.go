@@ -18,6 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/textfile"
 )
 
+// This file encodes and decodes urbd's stored JSON files, each of which carries a checksum. Decoding is strict: an
+// unknown key, a duplicate key or a key in another case refuses the file. The checksum covers urbd's own layout of the
+// values, so a file that a tool has reformatted still opens.
+
 // exactKeys reads values in urbd's form, which is part of every stored
 // format. But the case of a key counts, and no key may stand twice.
 var exactKeys = json.JoinOptions(jsonform.Options, jsonv1.ReportErrorsWithLegacySemantics(false),

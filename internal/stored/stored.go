@@ -16,7 +16,8 @@ import (
 	"github.com/urbd/urbd/internal/prose"
 )
 
-// A Kind is one sort of stored file.
+// A Kind describes one sort of stored file: its size limit, permissions and durability, and the advice for a damaged
+// one. Its methods read and write files of that sort.
 type Kind struct {
 	Next  string // What the user does about a refused file, as a sentence without its full stop.
 	Limit int64  // The largest size, in bytes. Zero stands for 1 MiB.

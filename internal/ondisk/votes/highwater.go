@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// This file stores a node's high-water marks beside its vote. They are the newest that the node has seen of each vote
-// and each disk of a volume, and reveal a peer that was rolled back.
+// This file stores a node's high-water marks beside its vote, which is its part of the nodes' agreement on the Primary.
+// The marks are the newest version that this node has seen of each node's vote and disk. They reveal a peer that was
+// rolled back, for example to a snapshot.
 //
 //	/var/lib/urbd/votes/RESOURCE/NODE-ID.VOLUME.seen
 //

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file stores votes on a full Btrfs, which writes each change to a new place. It overwrites in place only a file
-// that has the flag FS_NOCOW_FL and a block of its own. A file of one sector cannot keep a block, because Btrfs moves its
-// bytes among the meta data. But one sector is the format of a vote's file.
+// This file stores a vote, the one-sector file with this node's part of the quorum agreement, on a full Btrfs. Btrfs
+// writes each change to a new place. It overwrites in place only a file that has the flag FS_NOCOW_FL and a block of
+// its own, and it stores a file of one sector among its meta data, without a block.
 //
 // So each vote on Btrfs has two spare files of one block. If there is no room, the vote is written into a spare, which
 // is cut to one sector and takes the place of the vote's file. The block that this frees makes the next spare, unless
