@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// This file explains a resource without quorum, whose promotions follow the rule for pairs.
+// This file explains to the user how a resource without quorum fails over. The "rule for pairs" is how such a resource
+// decides whether a node may become Primary.
 
 // pairRule notes that such a resource does not fail over by itself, and why a resource with more than two nodes has no
 // quorum.

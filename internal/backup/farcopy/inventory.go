@@ -28,7 +28,7 @@ type Findings struct {
 	OpenError  string   `json:"open-error,omitempty"` // Why the keys of this node do not open the repository, although the store answers.
 }
 
-// ReadFindings returns the findings for each place of a resource.
+// ReadFindings returns the findings for each destination of a resource.
 func ReadFindings(resource string) (map[string]Findings, error) {
 	var file InventoryFile[Findings]
 	if err := InventoryKind.ReadPart(statefile.Inventory.Path(folders.VarLib, resource), &file); err != nil {

@@ -243,7 +243,7 @@ func (m Memory) update(change func(inventory) inventory) {
 		_ = os.Chtimes(path, time.Time{}, time.Now()) // See farcopy.LastInventory.
 		return
 	}
-	if file.Destinations == nil || m.IsDefault { // The earlier places of the resource are no longer watched.
+	if file.Destinations == nil || m.IsDefault { // The earlier destinations of the resource are no longer watched.
 		file.Destinations = map[string]inventory{}
 	}
 	next.Changed = time.Now().UTC()

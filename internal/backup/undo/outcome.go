@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/internal/remote"
 )
 
-// This file finds out what a rollback has done to the data if its writer was lost in the step that writes.
+// This file finds out what a rollback has done to the data if the writer, the node that restores, was lost while it wrote.
 
 // afterLostWriter adds to err what the other nodes know. Each connected node stores the record of the restore before the
 // first write, and hears of its end after the last one.

@@ -9,10 +9,10 @@ import (
 // This file serves a receiver that shows a status and raises an alarm when it hears nothing, as Healthchecks does.
 // Without heartbeats its check would go down on a quiet day, and a real failure would then alert nobody.
 
-// These durations are in periods.
+// These durations are counts of poll periods.
 const (
 	heartbeatInterval = 240
-	// firstHeartbeat follows a start or a message. An event has no end, so the check would otherwise stay down for long.
+	// firstHeartbeat is the delay after a start or a message. An event has no end, so the check would otherwise stay down for long.
 	firstHeartbeat = 4
 )
 

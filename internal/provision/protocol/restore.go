@@ -9,7 +9,7 @@ import (
 const (
 	StepService Step = "service" // writes the file of a service, which is stopped
 	StepPrimary Step = "primary" // promotes a node of a resource that has data
-	StepRestore Step = "restore" // does one call of restore.Destination, or only reports the last restore
+	StepRestore Step = "restore" // does one call of restore.Target, or only reports the last restore
 	StepEnlarge Step = "room"    // gives the volumes more of their disks
 )
 

@@ -19,7 +19,7 @@ type Serializer struct{ slots *semaphore.Weighted }
 // A comparison takes one slot, and one that has to run alone takes them all.
 const allSlots = math.MaxInt32
 
-// NewSerializer returns the Turns of a resource.
+// NewSerializer returns the Serializer of a resource.
 func NewSerializer() Serializer { return Serializer{semaphore.NewWeighted(allSlots)} }
 
 // Of wraps v. A comparison of a sector that no disk could read is then repeated while no other one is running, and with
