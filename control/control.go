@@ -16,6 +16,11 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 )
 
+// This file answers one admin request. The netlink server calls Do, which looks the command up in handlers.go and locks
+// the resource if the command changes it. It then finds the volume, connection or peer device that the command names,
+// and runs the handler. The handler decodes and checks the parameters, and calls the Backend. The file also passes the
+// Backend's events on to the listeners.
+
 // Control answers requests out of a Backend. It is a netlink.Handler.
 type Control struct {
 	backend Backend
@@ -23,11 +28,11 @@ type Control struct {
 	lost    func(error) // It is called for each event that could not be sent.
 
 	mu    sync.Mutex
-	locks map[string]*resourceLock // by resource name
-	names sync.Mutex               // held while names, minors and addresses are handed out
+	locks map[string]*resourceLock // The lock of each resource that is in use, by name.
+	names sync.Mutex               // It is held by commands that hand out names, minors or addresses.
 
-	server *netlink.Server // nil before Serve
-	ended  atomic.Bool     // Serve has returned
+	server *netlink.Server // It is nil before Listen or ListenOn.
+	ended  atomic.Bool     // Serve has returned.
 }
 
 // New returns a Control for a Backend that nobody else subscribes to. lost is told
@@ -144,7 +149,8 @@ func (q *request) run(h handler) (Result, error) {
 			name = owner
 		}
 	}
-	// The note of a promoter needs the rights of a change, and must neither wait for one nor hold one up.
+	// CmdTellService, by which a promoter reports on its service, counts as a change only for its access rights. It
+	// must neither wait for a change nor delay one.
 	if q.m.Command.Kind() == genl.KindChange && q.m.Command != genl.CmdTellService {
 		defer q.lock(name)()
 		defer q.hint(name)

@@ -131,7 +131,7 @@ func (q *request) detach() Result {
 }
 
 func (q *request) resize() Result {
-	var p genl.ResizeParms // no defaults: al-stripes are changed only if mentioned
+	var p genl.ResizeParms // It gets no defaults, so that al-stripes changes only if the request names it.
 	if _, err := q.m.Get(&p); err != nil {
 		return q.decoded(err)
 	}

@@ -98,7 +98,7 @@ func differs(a, b *Event) bool {
 		return a.Established != b.Established
 	default:
 		was, is := a.PeerDevice, b.PeerDevice
-		equal := was.Stats.OutOfSync != 0 && is.Stats.OutOfSync == 0 // Writes that both nodes got from a third one can also bring this about.
+		equal := was.Stats.OutOfSync != 0 && is.Stats.OutOfSync == 0 // The copies have become equal. Writes that both nodes got from a third one can also cause that.
 		stability := was.Stats.UUIDFlags != is.Stats.UUIDFlags       // may_promote depends on it.
 		return was.Info != is.Info || stability || equal || is.Info.ReplState.Syncing() && was.Stats != is.Stats
 	}

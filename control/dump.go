@@ -7,10 +7,15 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 )
 
+// This file answers netlink dumps, the requests whose reply is one message for each resource, volume, connection, path
+// or peer device. Dump takes a snapshot of the Backend's resources, and a dumper turns it into messages. The dump of
+// the initial state is for listeners such as events2. It ends with the number of the last event that it already
+// includes.
+
 // dumper sends the messages of one dump.
 type dumper struct {
 	cmd    genl.Command
-	public bool // the reader may not see secrets
+	public bool // The reader is unprivileged, and must not see secrets.
 	send   func(*genl.Message) error
 
 	withFacts bool

@@ -18,18 +18,18 @@ const (
 // An Event is one change of one object. ID names the object; besides, the pointer
 // or field that belongs to Object is set, unless Type is genl.NotifyDestroy.
 type Event struct {
-	Type   genl.Notification // without NotifyContinues, which follows from the batch
+	Type   genl.Notification // It lacks NotifyContinues, which follows from the event's place in its batch.
 	Object Object
-	ID     genl.CfgContext // as in the message; NoVolume, NoNode where it does not apply
-	Minor  uint32          // genl.NoMinor where it does not apply
+	ID     genl.CfgContext // It has NoVolume or NoNode where the object has no volume or no peer.
+	Minor  uint32          // It is genl.NoMinor if the object has no volume.
 
-	Resource    *Resource   // its Info and Stats
-	Device      *Device     // its Info and Stats
-	Connection  *Connection // its Info and Stats
-	PeerDevice  *PeerDevice // its Info and Stats
-	Established bool        // ObjectPath
+	Resource    *Resource   // Of this object and the next three, only Info and Stats are sent.
+	Device      *Device     // It is set for ObjectDevice.
+	Connection  *Connection // It is set for ObjectConnection.
+	PeerDevice  *PeerDevice // It is set for ObjectPeerDevice.
+	Established bool        // It is set for ObjectPath.
 	Helper      genl.HelperInfo
-	NewName     string // genl.NotifyRename
+	NewName     string // It is set for genl.NotifyRename.
 
 	// Transient and Lost are those of genl.NotificationHeader, the same throughout a batch.
 	Transient, Lost bool

@@ -7,6 +7,10 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 )
 
+// This file answers the dumps that include facts. Facts are urbd's additions to DRBD's messages: they explain why an
+// object is in its state, and commands such as "urbdadm health" read them. CmdConfirmPrimary returns facts too, and
+// also has a Primary ask its voters whether they still follow it.
+
 // examiner is a Backend that can explain its states.
 //
 // Facts are gathered only when somebody asks: each engine then looks at its requests, votes and sizes (Core.Facts). The
@@ -47,7 +51,8 @@ func (c *Control) facts(d *dumper, name string) error {
 
 // confirmer is a Backend whose Primary can ask its voters whether they still follow it.
 type confirmer interface {
-	// ConfirmPrimary begins that question if one is due, and returns the resource with its Facts, or nothing.
+	// ConfirmPrimary asks the voters if that is due, without waiting for their answer. It returns the resource with its
+	// Facts, or nothing.
 	ConfirmPrimary(name string) []Resource
 }
 

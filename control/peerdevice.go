@@ -44,7 +44,7 @@ func (q *request) resumeSync() Result {
 }
 
 func (q *request) startOV() Result {
-	p := genl.StartOVParms{Start: ^uint64(0), Stop: ^uint64(0)} // where the last one stopped, to the end
+	p := genl.StartOVParms{Start: ^uint64(0), Stop: ^uint64(0)} // By default a verify runs from where the last one stopped to the end.
 	if _, err := q.m.Get(&p); err != nil {
 		return q.decoded(err)
 	}

@@ -139,7 +139,7 @@ type keyForgetter interface {
 	ForgetKey(ctx context.Context, p Peer) Result
 }
 
-// peerForgetter is a Backend whose volumes may have a record.
+// peerForgetter is a Backend whose volumes may have a record, the Paxos agreement on which node is Primary.
 type peerForgetter interface {
 	// ForgetPeerKeepingRecord is ForgetPeer, but never ends a record.
 	ForgetPeerKeepingRecord(ctx context.Context, p Peer) Result

@@ -136,10 +136,10 @@ type Scrub struct {
 // ScrubChecksums is the part of the stored checksums in a scrub.
 type ScrubChecksums struct {
 	Nodes      uint32 `json:"nodes"`             // The nodes whose disks keep checksums.
-	Backfilled uint64 `json:"learnt,omitempty"`  // The bytes of the ranges in which a disk has got checksums that it lacked.
+	Backfilled uint64 `json:"learnt,omitempty"`  // The bytes of the ranges for which a disk has stored checksums that it lacked.
 	Lacking    uint64 `json:"lacking,omitempty"` // The bytes of the ranges in which the copies are equal, and a disk still lacks some.
 
-	Rewritten   uint64 `json:"mended,omitempty"`    // Those of Scrub.Rewritten in which a copy failed its checksum.
+	Rewritten   uint64 `json:"mended,omitempty"`    // How many blocks of Scrub.Rewritten had a copy that failed its checksum.
 	RewrittenOn uint32 `json:"mended-on,omitempty"` // The nodes that had those copies.
 }
 

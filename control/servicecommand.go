@@ -12,7 +12,7 @@ type serviceNoteSender interface {
 	TellService(resource string, note jsontext.Value) Result
 }
 
-// hinter is a Backend that tells when the facts of a resource may have changed, which no Event does.
+// hinter is a Backend that reports when the facts of a resource may have changed. No Event reports that.
 type hinter interface {
 	SubscribeToHints(hint func(resource string))
 }

@@ -10,7 +10,7 @@ import (
 // A Resource of a snapshot, with all that belongs to it.
 type Resource struct {
 	Name        string                  `json:"Name"`
-	Opts        ResourceOpts            `json:"Opts"` // NodeID is ours
+	Opts        ResourceOpts            `json:"Opts"` // Opts.NodeID is the id of this node.
 	Info        genl.ResourceInfo       `json:"Info"`
 	Stats       genl.ResourceStatistics `json:"Stats"`
 	Devices     []Device                `json:"Devices"`
@@ -49,11 +49,11 @@ type PathState struct {
 // A PeerDevice is a volume on a peer.
 type PeerDevice struct {
 	Volume      uint32                    `json:"Volume"`
-	Minor       uint32                    `json:"Minor"` // the minor is ours
+	Minor       uint32                    `json:"Minor"` // The volume's minor on this node.
 	Conf        PeerDeviceConf            `json:"Conf"`
 	Info        genl.PeerDeviceInfo       `json:"Info"`
 	Stats       genl.PeerDeviceStatistics `json:"Stats"`
-	TimeoutType uint32                    `json:"TimeoutType"` // genl.TimeoutDefault ...: which wfc-timeout applies
+	TimeoutType uint32                    `json:"TimeoutType"` // It says which wfc-timeout applies, and is genl.TimeoutDefault or one of its siblings.
 	Facts       genl.PeerDeviceFacts      `json:"Facts"`
 }
 

@@ -13,9 +13,9 @@ type Promotion struct {
 
 // Weights of promotion_score.
 const (
-	scoreAllDisks = 10000 // every local disk could serve
-	scoreUpToDate = 100   // per volume that is UpToDate here
-	scoreMost     = 99    // cap of both counts
+	scoreAllDisks = 10000 // It is added if every local disk is UpToDate, Consistent or Inconsistent.
+	scoreUpToDate = 100   // It is added for each volume that is UpToDate on this node.
+	scoreMost     = 99    // The limit of that count of volumes, and of the count of UpToDate replicas.
 )
 
 // PromotionOf computes may_promote and promotion_score. A node may promote if no node is Primary, and every volume has

@@ -15,8 +15,8 @@ import (
 // Tree has the daemon's resources, put together from its dumps.
 type Tree struct {
 	Resources []control.Resource
-	ofNode    genl.ResourceFacts       // What a daemon without resources has said of the folder of its votes.
-	raw       map[rawKey]*genl.Message // the message of each object, to tell "not sent" from zero
+	ofNode    genl.ResourceFacts       // The facts about the folder of votes that a daemon without resources has sent.
+	raw       map[rawKey]*genl.Message // The message of each object. It tells a field that was not sent from one that is zero.
 }
 
 type rawKey struct {
@@ -30,8 +30,8 @@ func (t *Tree) Sent(cmd genl.Command, id genl.CfgContext, nest genl.Nest, field 
 	return m != nil && m.HasField(nest, field)
 }
 
-// Load reads all resources, or the one of that name. What appears between two
-// dumps without its parent is left out.
+// Load reads all resources, or the one of that name. It uses one dump for each kind of object, so it leaves out an
+// object whose parent was created after the dump of parents.
 func Load(client *netlink.Client, name string) (*Tree, error) {
 	tr := &Tree{raw: map[rawKey]*genl.Message{}}
 	for _, step := range []struct {
@@ -99,7 +99,8 @@ func loadAtOnce(client *netlink.Client, cmd genl.Command, name string) (*Tree, e
 	return tr, nil
 }
 
-// acceptLevel finds nothing to refuse if the daemon lacks the one resource that it was asked for.
+// acceptLevel refuses a daemon that is more than one release away. It cannot tell, and returns nil, if the daemon lacks
+// the one resource that it was asked for.
 func (t *Tree) acceptLevel(name string) error {
 	if name == "" && len(t.Resources) == 0 {
 		return t.ofNode.AcceptLevel()

@@ -7,8 +7,12 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
-// connections fills res.Connections: those written, those of every mesh, or the
-// one that follows from two hosts with addresses.
+// This file works out the connections of a resource, as a step of Tree.Resolve. A connection comes from a connection
+// section, from a connection-mesh, or from two host sections with addresses if the resource has neither. Each
+// connection gets its paths, which are pairs of addresses, and its net options. Last come the options of its peer
+// devices: one list for each volume and direction.
+
+// connections fills res.Connections. net are the net options that they inherit.
 func (r *Resources) connections(res *Resource, net List) {
 	s := res.Section
 	for _, c := range s.Connections {
@@ -79,7 +83,7 @@ func direct(res *Resource, pos Pos, a, b *Host, net List) *Connection {
 	return c
 }
 
-// reference is how a connection that isn't written would name h.
+// reference returns the name of h in a connection that has no section of its own.
 func (h *Host) reference() string {
 	switch {
 	case h.Section.Kind != HostFloating:
@@ -111,7 +115,8 @@ func (r *Resources) mesh(res *Resource, m *MeshSection, net List) {
 	}
 }
 
-// inMesh is how dumps call a host that a mesh names: as it does, but with the domain.
+// inMesh returns the name under which dumps show a host that a mesh calls name. If the two differ, as by a domain, that
+// is the name in the host's section.
 func (h *Host) inMesh(name string) string {
 	if h.Name == name || slices.Contains(h.Names, name) {
 		return name
@@ -233,8 +238,9 @@ func (c *Connection) peerDevices(res *Resource) {
 	}
 }
 
-// forDiskless adds what a diskless peer implies: there is nothing to remember in a bitmap for it, and it may be no
-// tie-breaker for quorum. A written "bitmap yes" wins, by which a peer keeps its slot while it lacks its disk for a time.
+// forDiskless adds the options that follow from a diskless peer: it needs no bitmap, and it may be configured not to
+// break ties for quorum. An explicit "bitmap yes" wins, so that a peer which lacks its disk for a time keeps its bitmap
+// slot.
 func forDiskless(list List, peer *Volume) List {
 	if !peer.Diskless() {
 		return list

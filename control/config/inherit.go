@@ -11,7 +11,7 @@ import (
 // that one step reverses the parent's options and two restore them.
 type inheritance struct {
 	owner string
-	own   List // the innermost definition wins
+	own   List // The object's own options. They win over inherited ones.
 	all   List
 }
 
@@ -53,8 +53,8 @@ func (s *Settings) group(g Group) List {
 	return out
 }
 
-// Inherited returns t with each option section of a resource spelled out: what it has from
-// the common sections, or from its template, stands in it.
+// Inherited returns a copy of t in which each resource's option sections also contain what the resource inherits from
+// the common section or from its template.
 func (t *Tree) Inherited() *Tree {
 	out := *t
 	out.Resources = nil

@@ -59,10 +59,8 @@ func (t token) got() string {
 	}
 }
 
-// lexer cuts the text of one file into tokens, on demand.
-//
-// On demand because two places need raw text: an IPv6 address, whose colons are
-// no punctuation, and the contents of a skip section.
+// lexer cuts the text of one file into tokens. It does so on demand, because the parser needs raw text in two places:
+// an IPv6 address, whose colons are not punctuation, and the contents of a skip section.
 type lexer struct {
 	file      string
 	src       string
@@ -70,7 +68,7 @@ type lexer struct {
 	line      int
 	lineStart int // offset of the first byte of line
 
-	keyword string // of the current statement
+	keyword string // The first word of the current statement.
 	open    []opened
 
 	// commentedBrace is the line of a comment that has swallowed the end of a section, or 0. Such a comment has
@@ -81,7 +79,7 @@ type lexer struct {
 // opened is a brace that is not closed yet, with the statement before it.
 type opened struct {
 	keyword string
-	pos     Pos // of the brace
+	pos     Pos // The position of the brace.
 }
 
 // newLexer takes a file as the user has saved it.
@@ -144,7 +142,7 @@ func (l *lexer) next() token {
 	}
 	switch {
 	case t.is("{"):
-		l.open = append(slices.Clip(l.open), opened{l.keyword, t.pos}) // peek has a copy
+		l.open = append(slices.Clip(l.open), opened{l.keyword, t.pos}) // Clip forces a new array, because peek has saved the old slice.
 		l.keyword = ""
 	case t.is("}") && len(l.open) > 0:
 		l.open = l.open[:len(l.open)-1]

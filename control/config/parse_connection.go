@@ -92,7 +92,7 @@ func (p *parser) path(t token) *PathSection {
 	return path
 }
 
-// oneOfTwo returns what parses an end of a connection or path.
+// oneOfTwo returns the function that parses one end of a connection or a path. That function refuses a third end.
 func (p *parser) oneOfTwo(ends *[]EndSection, of string) func(token) {
 	return func(t token) {
 		if len(*ends) == 2 {
@@ -131,8 +131,8 @@ func (p *parser) end(t token) EndSection {
 	}
 }
 
-// via parses what follows "via" and reports whether the statement is at its end:
-// braces need no semicolon.
+// via parses what follows "via". It returns true if that ends the statement, as a proxy section does, which needs no
+// semicolon.
 func (p *parser) via(e *EndSection) bool {
 	t := p.lx.next()
 	switch {

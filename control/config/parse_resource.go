@@ -61,7 +61,8 @@ func (p *parser) resourceStatements(r *ResourceSection) []statement {
 	return append(all, p.sectionStatements(&r.Sections, r.Name)...)
 }
 
-// template reads the common section that r has instead of everybody's.
+// template parses a template-file statement, and reads that file's common section. It replaces the configuration's
+// common section for r.
 func (p *parser) template(r *ResourceSection, t token) {
 	p.once(t.pos, "template-file '"+r.Name+"'")
 	name := p.name("file name")
@@ -198,7 +199,7 @@ func (p *parser) metaDisk(v *VolumeSection, t token, owner string) {
 	}
 	p.want(";")
 	if name == v.MetaDisk && index == v.MetaIndex {
-		return // said twice
+		return // Repeating the same statement is allowed.
 	}
 	p.once(t.pos, "meta-disk statement '"+owner+":meta-disk'")
 	v.MetaDisk, v.MetaIndex = name, index

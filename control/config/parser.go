@@ -17,12 +17,12 @@ type parser struct {
 	lx    *lexer
 	tree  *Tree
 	files Files
-	seen  map[string]bool // real names of what was read, or must not be
-	uses  map[string]Pos  // what may be written once, by description
-	depth int             // of includes
-	bytes int             // of all files that were read
+	seen  map[string]bool // The real names of the files that were read already, or are excluded.
+	uses  map[string]Pos  // Where each statement that may appear only once was first written; see once.
+	depth int             // How deeply the current file is nested in includes.
+	bytes int             // The total size of the files read so far.
 
-	warned map[*Option]bool // not implemented, and said so
+	warned map[*Option]bool // The unimplemented options for which a warning was given.
 }
 
 // maxIncludeDepth ends an include that includes itself under ever new names.
@@ -189,7 +189,7 @@ func (p *parser) topLevel() []statement {
 // requirement is a way to compare with build.Module.
 type requirement struct {
 	name, sign string
-	met        func(order int) bool // of build.Module and what is asked for
+	met        func(order int) bool // Its argument is the result of comparing build.Module with the required version.
 }
 
 var requirements = []requirement{

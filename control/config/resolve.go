@@ -8,6 +8,11 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
+// This file turns a Tree, the configuration as it is written, into Resources, which say what it means. Options are
+// inherited from the common section to the resource, and from there to its volumes. Each host gets its complete volumes
+// and a node id, and connect.go adds the connections. As in the parser, a mistake ends the work with a panic that
+// Resolve turns into an error.
+
 // Resolve works out what t means: inheritance, volumes, node ids, connections.
 //
 // Node ids that follow from the addresses are written into t, so that Dump
@@ -186,7 +191,7 @@ func (v *Volume) complete(pos Pos, res *Resource, h *Host) {
 			Then("Add a line such as 'device minor 1;', with a number that no other volume of that host has."))
 	}
 	if v.Disk == "" {
-		v.Disk = "none" // without a disk statement it is a client, as drbdadm has it
+		v.Disk = "none" // As in drbdadm, a volume without a disk statement is diskless.
 	}
 	if v.MetaDisk == "" {
 		v.MetaDisk, v.MetaIndex = "internal", -1

@@ -9,7 +9,7 @@ import (
 type Resources struct {
 	Tree     *Tree
 	List     []*Resource
-	Warnings []Warning // of the tree and of its meaning
+	Warnings []Warning // The warnings of the parser and of Resolve.
 
 	warned       map[Warning]bool
 	hostWarnings []hostWarning
@@ -31,12 +31,12 @@ type Resource struct {
 // Host is a machine of a resource.
 type Host struct {
 	Section *HostSection
-	Name    string   // what the server calls the peer: Names joined by '_'
+	Name    string   // The name under which the daemon knows this host as a peer: Names joined by '_'.
 	Names   []string // host names that are this machine, empty if floating
 	NodeID  int
 	Address Address // zero if every connection has its own
 	Volumes []*Volume
-	Lower   *Resource // of a stacked host
+	Lower   *Resource // The resource below, if the host is stacked on one.
 }
 
 // Volume is a replicated device on one host.
@@ -49,9 +49,9 @@ type Volume struct {
 	MetaDisk  string // "internal" or a device
 	MetaIndex int    // slot in MetaDisk, -1: the whole device
 	Implicit  bool
-	named     bool // Device was written
-	noMeta    bool // MetaDisk was not
-	hostsDisk bool // Disk stands in the host section
+	named     bool // The configuration names the device, and not only its minor.
+	noMeta    bool // The configuration has a disk statement, but no meta-disk statement.
+	hostsDisk bool // Disk comes from the host's own section, and is not inherited from the resource.
 
 	DiskOptions   List
 	DeviceOptions List
@@ -79,8 +79,8 @@ type Connection struct {
 	Paths   []*Path
 	Net     List
 
-	refs [2]string       // what the configuration calls Hosts here
-	peer [2]map[int]List // by side and volume number: options towards the other side
+	refs [2]string       // The names by which the configuration refers to Hosts in this connection.
+	peer [2]map[int]List // The peer-device options of each side toward the other, by volume number.
 }
 
 // Path is one way between the hosts of a connection; Ends are in their order.
@@ -219,8 +219,8 @@ func (c *Connection) VolumesOf(h *Host) []*Volume {
 	return append(first, rest...)
 }
 
-// From returns c without the paths that begin at another machine than name. A host that
-// is stacked on a resource is each of its machines in turn.
+// From returns c without the paths that begin at another machine than name. That matters only for a stacked host, which
+// stands for all machines of the resource below.
 func (c *Connection) From(h *Host, name string) *Connection {
 	side := c.Side(h)
 	elsewhere := func(p *Path) bool {
@@ -238,7 +238,7 @@ func (c *Connection) From(h *Host, name string) *Connection {
 // Link is a connection as one of its hosts sees it.
 type Link struct {
 	*Connection
-	Side int // That host's own.
+	Side int // The index of that host in Hosts.
 	Peer *Host
 }
 

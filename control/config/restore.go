@@ -9,7 +9,7 @@ func shown(res *Resource, s *ConnectionSection) *Connection {
 	c := &Connection{Section: s, Pos: s.Pos, Net: s.Net.group(GroupNet), refs: [2]string{"_this_host", "_remote_host"}}
 	name, _ := c.Net.Get(Find(SectionNet, "_name"))
 	there := &Host{Section: &HostSection{Pos: s.Pos, NodeID: s.PeerNodeID}, Name: name, NodeID: s.PeerNodeID}
-	for _, v := range here.Volumes { // nothing tells whether the peer has a disk: options that follow from that are written
+	for _, v := range here.Volumes { // The output does not say whether the peer has a disk, but it lists the options that would follow from that.
 		there.Volumes = append(there.Volumes, &Volume{Section: v.Section, VNR: v.VNR, Minor: v.Minor, Implicit: v.Implicit})
 	}
 	c.Hosts = [2]*Host{here, there}

@@ -7,7 +7,8 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
-// registry finds what two resources may not both use.
+// registry remembers where each minor, disk and meta-data slot of a host was first used, so that a second use can be
+// refused.
 type registry struct {
 	first    map[string]Pos
 	warnings *[]hostWarning
@@ -55,7 +56,8 @@ func (u registry) volume(name string, h *Host, v *Volume) {
 	}
 	disk := "disk:" + name + ":" + v.Disk
 	if first, used := u.first["disk"+disk]; used && v.hostsDisk { // drbdadm accepts this.
-		// Only that host gets the warning, because some programs write one placeholder for the disks of all peers.
+		// Only that host gets the warning, because a generated configuration may have the same placeholder as the disk
+		// of all a peer's volumes.
 		text := "disk " + v.Disk + " of " + name + " is used already, at " + first.String() + ": only one of the volumes can attach it at a time"
 		*u.warnings = append(*u.warnings, hostWarning{Warning{pos, text}, name})
 	} else {
@@ -85,8 +87,8 @@ func (r *Resources) checkAddresses() {
 	}
 }
 
-// addresses yields the address of every end of every path without a proxy,
-// behind which an address is the machine's own affair.
+// addresses yields the address of each end of each path. It skips the ends that have a proxy: other machines never
+// connect to such an address, so several machines may use the same one.
 func (r *Resource) addresses() iter.Seq[Address] {
 	return func(yield func(Address) bool) {
 		for _, c := range r.Connections {

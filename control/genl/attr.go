@@ -30,7 +30,7 @@ func Attrs(b []byte) ([]syscall.NetlinkRouteAttr, error) {
 	return attrs, nil
 }
 
-// A writer puts a nest together that a message ends with.
+// A writer builds the nest that is being appended to a message.
 type writer struct {
 	*nl.RtAttr
 	at int // where the nest lies in the message

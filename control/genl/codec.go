@@ -75,11 +75,10 @@ type field struct {
 	omitZero                       bool // The field is sent only if it is not zero.
 }
 
-// known are the fields of the sets seen so far, by type: each message needs them, and a
-// dump has thousands.
+// known caches the fields of each Set type. Each message needs them, and a dump has thousands of messages.
 var known sync.Map
 
-// fieldsOf reads the tags of a set. Nobody changes what it returns.
+// fieldsOf reads the tags of a set. The caller must not change the result.
 func fieldsOf(t reflect.Type) []field {
 	if all, ok := known.Load(t); ok {
 		return all.([]field)
@@ -159,7 +158,7 @@ type FieldValue struct {
 	Value  any // of a type that a Set may hold
 }
 
-// PutFields appends a nest with just these fields. No fields, no nest.
+// PutFields appends a nest with just these fields. It appends nothing if there are no fields.
 func (m *Message) PutFields(n Nest, fields ...FieldValue) {
 	if len(fields) == 0 {
 		return

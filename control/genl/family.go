@@ -48,7 +48,8 @@ func (m *Message) Code() RetCode { return RetCode(int32(m.Word)) }
 // Append appends the encoded message to b, whose length must be a multiple of 8
 // for 64-bit attributes to come out aligned, as behind a 16-byte nlmsghdr.
 func (m *Message) Append(b []byte) []byte {
-	// Not by nl.Genlmsg: it has two of the four bytes, and sends what lies behind it.
+	// nl.Genlmsg is not used: its struct has only two of the header's four bytes, so it sends the memory that follows
+	// it.
 	b = append(b, byte(m.Command), m.Version, 0, 0)
 	b = binary.NativeEndian.AppendUint32(b, m.Minor)
 	b = binary.NativeEndian.AppendUint32(b, m.Word)

@@ -26,7 +26,8 @@ var (
 	NetOptions = fromTable(option.GroupNet, NestNetConf, func() Set { return new(NetConf) })
 )
 
-// fromTable makes a set of the rows of a group, and of more that no file holds.
+// fromTable makes an OptionSet of the rows of a group. more are further options, which a configuration file cannot
+// have.
 func fromTable(g option.Group, nest Nest, empty func() Set, more ...Option) *OptionSet {
 	set := &OptionSet{Nest: nest, New: empty}
 	for _, row := range option.Options(g) {

@@ -64,7 +64,7 @@ func (m *Message) Context() (CfgContext, error) {
 // CfgReply is struct drbd_cfg_reply: lines that say why.
 type CfgReply struct {
 	InfoText []string `nla:"1,info_text"`
-	// Cause is urbd's own. It tells apart what one return code stands for.
+	// Cause is urbd's own. It names the exact reason where one return code stands for several.
 	Cause state.Cause `nla:"40,cause,omitzero"`
 }
 
@@ -83,7 +83,7 @@ type ResizeParms struct {
 
 	// These two are urbd's own.
 	KeepData bool `nla:"40,keep_data,omitzero"` // --keep-data: the new room is not zeroed.
-	OnlyRoom bool `nla:"41,only_room,omitzero"` // This node's disk begins to get its room ready, and the volume keeps its size.
+	OnlyRoom bool `nla:"41,only_room,omitzero"` // This node's disk only begins to prepare its new room, and the volume keeps its size.
 }
 
 // StartOVParms is struct start_ov_parms: the range of an online verify, in sectors.
@@ -131,10 +131,11 @@ type InvalidateParms struct {
 type ForgetPeerParms struct {
 	PeerNodeID int32 `nla:"1,forget_peer_node_id"`
 
-	// KeepRecord is urbd's own. The record stays even if it has too few voters left. adjust sets it, because no
-	// administrator has asked for its forget-peer.
+	// KeepRecord is urbd's own. With it the Paxos record of the Primary stays, even if too few of its voters are left.
+	// adjust sets it, because no administrator has asked for the forget-peer that adjust sends.
 	KeepRecord bool `nla:"64,forget_keep_record,omitzero"`
-	// OnlyKey is urbd's own too. Nothing is forgotten but the key by which the peer is recognised, and the peer may be configured.
+	// OnlyKey is urbd's own too. With it only the key by which the peer is recognised is forgotten, so the peer may
+	// still be configured.
 	OnlyKey bool `nla:"65,forget_only_key,omitzero"`
 }
 

@@ -38,10 +38,10 @@ type Client struct {
 	sock   *socket
 	server uint32 // port id
 	seq    uint32
-	asked  string  // inode of the socket that got the last request
-	daemon int32   // the pid that its last frame was stamped with
-	queued []Event // events that came while an answer was awaited
-	lost   bool    // and some more that did not fit the buffer
+	asked  string  // The inode of the daemon's socket at the time of the last request.
+	daemon int32   // The pid with which the daemon's last frame was stamped.
+	queued []Event // The events that arrived while an answer was awaited.
+	lost   bool    // The receive buffer overflowed while an answer was awaited, so events are missing.
 
 	// These two are set if the daemon is in another network namespace, and has lent us the socket.
 	lentBy  *net.UnixConn
@@ -68,7 +68,8 @@ func dial(port uint32) (*Client, error) {
 	return (&Client{sock: sock, server: port}).greet()
 }
 
-// greet shows our rights, and finds out whether a daemon is there. If none is, it closes c.
+// greet joins proofGroup, which shows our rights to the daemon, and finds out whether a daemon is there. If there is
+// none, it closes c.
 func (c *Client) greet() (*Client, error) {
 	_ = c.sock.join(proofGroup) // A caller without CAP_NET_ADMIN may still read the state.
 	if err := c.probe(); err != nil {
@@ -246,7 +247,7 @@ func (c *Client) next(timeout time.Duration) (inbound, error) {
 				return inbound{}, stop
 			}
 			if left := time.Until(deadline); timeout == 0 || left > 0 {
-				return c.next(max(left, 0)) // an Interrupt that the call before has answered
+				return c.next(max(left, 0)) // The deadline was set by an Interrupt that the previous call has already reported.
 			}
 			return inbound{}, err
 		case err != nil:
@@ -254,9 +255,9 @@ func (c *Client) next(timeout time.Duration) (inbound, error) {
 		}
 		switch {
 		case d.port != c.server:
-			continue // somebody else's, whatever it claims to be
+			continue // The frame is from another process, whatever it claims to be.
 		case d.uid == nobody:
-			continue // it was too large for any of ours
+			continue // The datagram was too large to be one of the daemon's.
 		case d.uid != 0:
 			return inbound{}, impostor(c.server, localPID(int(d.pid), c.server), d.uid)
 		}
@@ -265,7 +266,7 @@ func (c *Client) next(timeout time.Duration) (inbound, error) {
 			continue
 		}
 		c.daemon = d.pid
-		return inbound{frames[0], d.group}, nil // the daemon puts one into a datagram
+		return inbound{frames[0], d.group}, nil // The daemon sends one frame per datagram.
 	}
 }
 

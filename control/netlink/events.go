@@ -73,7 +73,7 @@ func (c *Client) watch() (stop func()) {
 		c.gone.Store(true)
 		c.Interrupt()
 	}
-	if pidfd, err := unix.PidfdOpen(localPIDOf(c.Daemon(), c.serverInode()), unix.PIDFD_NONBLOCK); err == nil { // there is no process 0
+	if pidfd, err := unix.PidfdOpen(localPIDOf(c.Daemon(), c.serverInode()), unix.PIDFD_NONBLOCK); err == nil { // PidfdOpen fails for pid 0, which stands for a daemon that cannot be seen.
 		return watchPidfd(os.NewFile(uintptr(pidfd), "pidfd"), gone)
 	}
 	return c.watchPort(gone)
@@ -98,7 +98,7 @@ func watchPidfd(f *os.File, gone func()) (stop func()) {
 	return func() { _ = f.Close() }
 }
 
-// watchPort serves where the daemon's pid cannot be seen: it asks now and then.
+// watchPort probes the daemon's port at intervals. It is for a daemon whose pid cannot be seen.
 func (c *Client) watchPort(gone func()) (stop func()) {
 	done, watched := make(chan struct{}), c.serverInode()
 	go func() {

@@ -36,9 +36,9 @@ type Peer struct {
 	// sender's pid namespace; in any other it has to be one of ours.
 	PID int32
 
-	port    uint32      // of the sender's netlink socket
-	sockets *socketList // in which that is found; nil if the request came another way
-	lender  *lender     // knows the network namespace of a sender whose socket is lent
+	port    uint32      // The port id of the sender's netlink socket.
+	sockets *socketList // The list in which that socket can be found. It is nil if the request did not come over netlink.
+	lender  *lender     // It knows the network namespace of a sender whose socket is lent.
 }
 
 // Privileged reports whether the peer may change things and read secrets: root with
@@ -49,7 +49,7 @@ func (p Peer) Privileged() bool { return p.UID == 0 && p.mayAdminister() == nil 
 // errUnseen is the refusal of a sender whose process was not found.
 var errUnseen = errors.New("the sender has not shown that it has this capability, and its process has ended or lives in a pid namespace that the daemon cannot see")
 
-// mayAdminister says why a peer of uid 0 may not, or nil.
+// mayAdminister returns nil if a peer with uid 0 may administer the daemon, and otherwise the reason why not.
 func (p Peer) mayAdminister() error {
 	var sender *process
 	if p.sockets == nil {
@@ -69,8 +69,8 @@ func (p Peer) mayAdminister() error {
 
 // hasNetAdmin says why the process lacks CAP_NET_ADMIN in our user namespace, or nil.
 func (p *process) hasNetAdmin() error {
-	// The capabilities come first. A process gets all of them by entering a user namespace
-	// of its own, and cannot come back from there.
+	// The capabilities are read before the user namespace. In the other order, a process could pass both checks by
+	// entering a user namespace of its own in between, which gives it all capabilities.
 	caps, err := p.status("CapEff")
 	if err != nil {
 		return fmt.Errorf("the rights of process %d cannot be seen: %w", p.pid, err)

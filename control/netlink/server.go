@@ -31,7 +31,7 @@ const FirstSeq = 2
 // Server is the daemon's end. One goroutine reads, each request has one more.
 type Server struct {
 	sock    *socket
-	sockets *socketList // of the network namespace of sock
+	sockets *socketList // The sockets of the network namespace of sock.
 	handler Handler
 
 	closed  atomic.Bool
@@ -39,8 +39,8 @@ type Server struct {
 	slots   requestSlots
 	lender  lender
 
-	mu  sync.Mutex // orders multicasts
-	seq uint32     // of the last multicast
+	mu  sync.Mutex // It keeps multicasts in order.
+	seq uint32     // The number of the last multicast.
 }
 
 // Listen binds the port of the network namespace. If somebody else has it, the
@@ -53,7 +53,7 @@ func listen(port uint32, h Handler) (*Server, error) {
 		if !errors.Is(err, unix.EADDRINUSE) || portInode(port) != "" {
 			break
 		}
-		sock, err = openSocket(port) // whoever had it has ended
+		sock, err = openSocket(port) // The process that had the port has ended meanwhile.
 	}
 	if errors.Is(err, unix.EADDRINUSE) {
 		return nil, portTaken(port)
@@ -77,9 +77,9 @@ func newServer(sock *socket, h Handler) (*Server, error) {
 // shutdownGrace is how long requests may go on when the server ends.
 const shutdownGrace = time.Second
 
-// Serve answers requests until ctx ends or Close is called, then waits for those
-// that are being worked on. Their context ends a moment after ctx, and they get their
-// answers: where the port goes to another daemon, their senders would wait for ever.
+// Serve answers requests until ctx ends or Close is called, and then waits for the requests in progress. Their context
+// ends shutdownGrace after ctx. They must still be answered: if the port passes to another daemon, their senders would
+// otherwise wait for ever.
 func (s *Server) Serve(ctx context.Context) error {
 	requests, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -129,7 +129,7 @@ func (s *Server) datagram(ctx context.Context, d datagram) {
 
 func (s *Server) frame(ctx context.Context, f frame, from Peer) {
 	if f.typ < unix.NLMSG_MIN_TYPE || f.flags&unix.NLM_F_REQUEST == 0 {
-		return // NLMSG_NOOP asks whether we are here; answers are not answered
+		return // This is an answer, or the NLMSG_NOOP by which a client probes the port. Neither gets a reply.
 	}
 	m, err := parseRequest(f, from)
 	if err != nil {
@@ -212,8 +212,7 @@ func toError(err error) *Error {
 	return errorf(unix.EINVAL, "%v", err)
 }
 
-// reply sends to one client. A client that is gone or does not read loses its
-// answer; that is its own affair.
+// reply sends a frame to one client. A client that is gone or does not read loses its answer.
 func (s *Server) reply(port uint32, f frame) error {
 	return s.sock.send(port, f.bytes())
 }

@@ -45,7 +45,7 @@ func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 		return nil, err
 	}
 	s := &engine.Streams{Data: r.Data, Control: r.Control, Version: r.Version, Features: r.Features, Release: r.Release, Resolve: r.Resolve}
-	switch { // The owner brings the ciphers to the link.
+	switch { // Link finds the ciphers of an encrypted connection in s.Owner.
 	case r.Lanes != nil: // Lanes renew their own keys.
 		s.Owner = r.Lanes
 	case r.Encrypted && t.Encrypted != nil:

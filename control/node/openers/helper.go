@@ -18,8 +18,12 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// This file is the helper process. The server of a disk must not open the disk itself: if it died
-// while one of its threads waited in close, that thread would keep the next server from taking over.
+// This file is the helper process, which opens and closes disks for an inquiry: the test of whether anybody else has a
+// disk open (see doc.go). The daemon sends it steps as lines of JSON, and gets a result for each. The marker is the one
+// page that the helper reads ahead, and that only the last close of a disk waits for.
+//
+// The daemon must not open a disk that it serves. If it died while one of its threads waited in close, that thread
+// would keep the next daemon from taking over.
 
 // op is what the daemon asks of the helper.
 type op string
@@ -64,13 +68,13 @@ func Serve(in io.Reader, out io.Writer) error {
 			return fmt.Errorf("read the daemon's request: %w", err)
 		}
 		if sessions[s.Session] == nil {
-			steps := make(chan step, 1) // the daemon sends a step when the one before is answered
+			steps := make(chan step, 1) // The daemon sends a step only after the previous one is answered.
 			sessions[s.Session] = steps
 			go serveSession(steps, func(r result) {
 				writing.Lock()
 				defer writing.Unlock()
 				r.Session = s.Session
-				_ = jsonform.Write(out, r) // if the daemon has gone, in ends too
+				_ = jsonform.Write(out, r) // If the daemon has gone, the input ends too.
 			})
 		}
 		if s.Op == opEnd {
@@ -82,16 +86,16 @@ func Serve(in io.Reader, out io.Writer) error {
 	}
 }
 
-// openDisk is a disk as the helper has it.
+// openDisk is the helper's state for the disk of one session.
 type openDisk struct {
 	path   string
-	fd     int // -1 while it is closed
+	fd     int // It is -1 while the disk is closed.
 	size   int64
 	marker int64
 }
 
 func serveSession(steps <-chan step, answer func(result)) {
-	runtime.LockOSThread() // reopen watches the kernel stack of this thread
+	runtime.LockOSThread() // closeIsLast watches the kernel stack of this thread.
 	defer runtime.UnlockOSThread()
 	d := &openDisk{fd: -1}
 	for s := range steps {
@@ -101,7 +105,7 @@ func serveSession(steps <-chan step, answer func(result)) {
 		case opOpen:
 			d.path = s.Path
 			if r, err = d.open(); err == nil && r.Cached && !r.Others {
-				d.dropMarker() // an earlier inquiry may have given up waiting for it
+				d.dropMarker() // An earlier inquiry may have given up waiting for its marker.
 			}
 		case opMark:
 			err = unix.Fadvise(d.fd, d.marker, pageSize, unix.FADV_WILLNEED)
@@ -136,7 +140,7 @@ func (d *openDisk) open() (r result, err error) {
 	if d.fd, err = unix.Open(d.path, unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
 		return r, err
 	}
-	if d.size == 0 { // the marker stays where it is if the disk grows
+	if d.size == 0 { // The marker stays where it is if the disk grows.
 		if d.size, err = unix.Seek(d.fd, 0, io.SeekEnd); err != nil {
 			return r, err
 		}
@@ -202,11 +206,11 @@ var emptiesCache = []byte("truncate_inode_pages")
 // close may still be waiting, and returns true.
 func (d *openDisk) closeIsLast(last func()) bool {
 	stack, err := unix.Open("/proc/thread-self/stack", unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil { // the daemon has a slower way
+	if err != nil { // Without the stack, the daemon learns the answer from the page cache, which is slower.
 		d.close()
 		return false
 	}
-	var decided atomic.Bool // by the watcher, or by the return of close
+	var decided atomic.Bool // The goroutine below sets it when it sees the last close, unless close has returned first.
 	go func() {
 		defer unix.Close(stack)
 		text := make([]byte, 4096)
@@ -230,9 +234,9 @@ func (d *openDisk) blankIsClosed() (bool, error) {
 	const marked = 512
 	switch err := unix.IoctlSetPointerInt(d.fd, unix.BLKBSZSET, marked); err {
 	case nil:
-	case unix.EBUSY: // somebody has claimed it
+	case unix.EBUSY: // Somebody has claimed the disk.
 		return false, nil
-	case unix.EINVAL: // its logical blocks are larger: there is no way to ask, and no data to lose
+	case unix.EINVAL: // The disk's logical blocks are larger. So there is no way to ask, but also no data to lose.
 		return true, nil
 	default:
 		return false, err

@@ -7,7 +7,10 @@ import (
 	"time"
 )
 
-// This file is the course of one inquiry, as the package's comment describes it.
+// This file runs one inquiry, which asks the kernel whether anybody has a disk open. Tracker.inquire starts it in a
+// goroutine. The inquiry has the helper process open the disk, read one page ahead, and close the disk while the Trap
+// holds that read, the marker. Only the last close of a disk waits for the marker, so a close that returns shows that
+// there is another user. A probe is a program such as udev or blkid, which opens every disk for a moment.
 
 const (
 	// stepTimeout is how long the helper may take for a step, its own start included. It is
@@ -29,7 +32,7 @@ const (
 type inquiry struct {
 	path string
 	trap *Trap
-	// wasOpen says that the inquiry before found the disk open, so the user is no passing probe.
+	// wasOpen says that the previous inquiry found the disk open, so the user is more than a short probe.
 	wasOpen bool
 	// isProbed reports whether a program such as udev or blkid is known to have the disk open.
 	isProbed func() bool
@@ -62,7 +65,8 @@ func (q *inquiry) run(s *session) error {
 		}
 		return err
 	case r.Cached:
-		// The pages may be those of a user who left after we came. Then they go with our close.
+		// The pages may belong to a user who closed the disk after the helper opened it. Then the helper's close drops
+		// them.
 		if r, err = s.do(opReopen, ""); err != nil {
 			return err
 		}
@@ -86,11 +90,11 @@ func (q *inquiry) run(s *session) error {
 		}
 		m.release()
 		if m.served {
-			_, _ = s.do(opUnmark, "") // the answer stands, and the next inquiry tries again
+			_, _ = s.do(opUnmark, "") // If this fails the answer still holds, and the next inquiry drops the page.
 		}
 		return nil
 	case <-q.hurried:
-	case <-time.After(closeTimeout): // somebody else was quicker to read the page
+	case <-time.After(closeTimeout): // Somebody else has read the page first.
 	}
 	return errors.New("the kernel did not start to read a page of it")
 }

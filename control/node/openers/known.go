@@ -58,7 +58,8 @@ func (o *opener) refresh(dev uint64) bool {
 	return len(o.fds) > 0 || !o.closed && time.Since(o.openedAt) < descriptorGrace
 }
 
-// isDescriptorOf follows no link that leads out of /dev: a file server that is gone would block it.
+// isDescriptorOf reports whether fd, a path in /proc, is a descriptor of the block device dev. It follows no link that
+// leads out of /dev, because a file server that is gone would block it.
 func isDescriptorOf(fd string, dev uint64) bool {
 	to, err := os.Readlink(fd)
 	var st unix.Stat_t

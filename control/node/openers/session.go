@@ -33,7 +33,7 @@ const helperLinger = 10 * time.Second
 type process struct {
 	in       io.WriteCloser
 	writing  sync.Mutex
-	sessions sync.Map      // chan result, by the number of the session
+	sessions sync.Map      // It maps the number of a session to its chan result.
 	gone     chan struct{} // Closed when the process has stopped answering.
 }
 
@@ -65,7 +65,7 @@ func (h *helper) begin() (*session, error) {
 	}
 	h.last++
 	h.active++
-	s := &session{h: h, p: h.running, number: h.last, results: make(chan result, 2)} // an answer that came too late, and Ended
+	s := &session{h: h, p: h.running, number: h.last, results: make(chan result, 2)} // There is room for an answer that came too late, and for the one with Ended.
 	s.p.sessions.Store(s.number, s.results)
 	return s, nil
 }

@@ -14,6 +14,11 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
+// This file keeps track of who uses each disk. Some users are known cheaply, from fanotify, from the mounts, and from
+// the devices that are stacked on a disk. If none is known and the last answer has expired, the Tracker starts an
+// inquiry, which asks the kernel whether the disk is open (inquiry.go). Uses returns what is known without waiting.
+// Unused, in unused.go, waits for an answer that is certain.
+
 // Tracker knows who uses the disks of a daemon. Disks are named by their ublk id. It is safe for
 // concurrent use, and no engine ever waits for it.
 type Tracker struct {
@@ -23,7 +28,7 @@ type Tracker struct {
 	changed    chan struct{}
 
 	mu            sync.Mutex
-	events        int // fanotify; -1 if there is none.
+	events        int // The fanotify descriptor, or -1 if there is none.
 	mounts        mountTable
 	disks         map[int]*disk
 	byHandle      map[string]*disk
@@ -38,8 +43,8 @@ type disk struct {
 	path       string
 	inode, dev uint64
 	handle     string // The file handle of the node, or "" if its opens are not watched.
-	next       *Trap  // Of a queue that does not serve the disk yet.
-	trap       *Trap  // Of the queue that serves the disk; nil if no inquiry can be made.
+	next       *Trap  // The Trap from the last NewTrap. Its queue may not serve the disk yet.
+	trap       *Trap  // The Trap of the queue that serves the disk. While it is nil, no inquiry can be made.
 
 	openers              map[int]*opener // By pid.
 	holders              []ublk.Holder   // Openers and stacked devices, at the last refresh.
@@ -47,10 +52,10 @@ type disk struct {
 	searched             []ublk.Holder // The mounts of other namespaces and the users of partitions, at the last inquiry on a Secondary.
 	descriptor, writable bool
 
-	inquiry       *inquiry  // The one that runs.
+	inquiry       *inquiry  // The running inquiry, or nil.
 	open          bool      // The last inquiry found the disk open, or failed.
 	opened        time.Time // When the first of the inquiries in a row found the disk open.
-	failure       error     // Why it failed.
+	failure       error     // Why the last inquiry failed, or nil.
 	since         time.Time // The answer held at some moment after this time.
 	unsure        bool      // The disk was opened or closed since the last inquiry began.
 	invalidations uint64    // The Tracker's invalidations when the last inquiry began.
@@ -173,7 +178,7 @@ func (t *Tracker) Uses(ids []int) map[int]ublk.Use {
 func (t *Tracker) Settle(ids []int, timeout time.Duration) {
 	late := time.NewTimer(timeout)
 	defer late.Stop()
-	for range 2 { // the driver's references are not counted while an earlier inquiry runs
+	for range 2 { // A second round is needed because the driver's references are not counted while an earlier inquiry runs.
 		t.Uses(ids)
 		var running []*inquiry
 		t.mu.Lock()
@@ -238,7 +243,7 @@ func (t *Tracker) countReferences() {
 	}
 	unexplained, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 	for _, d := range t.disks {
-		unexplained-- // its server
+		unexplained-- // The daemon holds one reference for each disk that it serves.
 		if d.hasKnownUser() {
 			unexplained--
 		}
@@ -362,7 +367,7 @@ func (t *Tracker) isProbed(d *disk) bool {
 	return slices.ContainsFunc(d.knownUsers(), IsProbe)
 }
 
-// note takes an answer of an inquiry.
+// note records the answer of an inquiry.
 func (t *Tracker) note(d *disk, q *inquiry, open bool, since time.Time, failure error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

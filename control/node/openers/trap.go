@@ -11,6 +11,11 @@ import (
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
+// This file is the engine's side of an inquiry, the test of whether anybody has a disk open (see doc.go). The helper
+// process reads one page ahead, and that read, the marker, arrives here as a ublk request. The Trap holds the marker
+// while the helper closes the disk. If that close was the last one, the marker is answered with zeroes. Otherwise the
+// engine serves it like any other read, or it fails if the node cannot serve reads.
+
 // Engine is the engine that serves a disk.
 type Engine interface {
 	// OnThread calls f on the thread that serves the disk's queue, with the resource's status.
@@ -25,7 +30,7 @@ type Engine interface {
 // The Trap also notes whether a file system of the kernel reads the disk. Those mark the reads of their own structures
 // as REQ_META, which a program cannot do.
 type Trap struct {
-	queue.Sink    // the engine's
+	queue.Sink    // The engine's sink.
 	engine        Engine
 	wanted        atomic.Pointer[marker]
 	hasFileSystem atomic.Bool
@@ -109,7 +114,7 @@ func (m *marker) settle(answer func(*replication.Status) bool) (over bool) {
 			m.request, over = nil, true
 		}
 	})
-	return err != nil || over // the next engine gets the requests of a dead one as ordinary reads
+	return err != nil || over // If the engine has died, the next one gets the marker as an ordinary read.
 }
 
 // answerWithZeroes is for a marker whose page the last close is waiting to drop.

@@ -13,7 +13,10 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
-// This file gives the answer on which a demotion, a down and the consent to a peer's promotion rest.
+// This file answers with certainty whether a disk is closed. A demotion, a down and the consent to a peer's promotion
+// depend on that answer. Unused repeats check until an inquiry that began during the call has found the disk closed
+// (see doc.go), or until the obstacle has lasted too long. A probe, a program such as udev that opens every disk for a
+// moment, gets more time than other users.
 
 const (
 	// userGrace is how long a user is given to close the disk.
@@ -33,7 +36,7 @@ var ErrNotServed = errors.New("no engine serves it")
 // a *ublk.BusyError, or the reason why the kernel could not be asked.
 func (t *Tracker) Unused(ctx context.Context, id int) error {
 	begin := time.Now()
-	lenient := begin // when the obstacle last was one that usually goes away by itself
+	lenient := begin // The last time at which the obstacle was one that usually goes away by itself.
 	for {
 		wait, timeout, err := t.check(id, begin)
 		if err == nil {

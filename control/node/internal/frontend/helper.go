@@ -37,7 +37,7 @@ func (k *kernel) startHelper(ctx context.Context, command string, id int, timeou
 	defer cancel()
 	path := ublk.BlockPath(id)
 	inquiryEnded, done := k.users.BeginHelper(id)
-	if command == lockDisk { // This helper would mistake the marker page of an inquiry for a user's page.
+	if command == lockDisk { // This helper would mistake the page that a running inquiry has put into the page cache for a user's page; see package openers.
 		select {
 		case <-inquiryEnded:
 		case <-ctx.Done():

@@ -94,7 +94,7 @@ func (k *kernel) tune(id int) {
 }
 
 func (k *kernel) Stop(ctx context.Context, id int) error {
-	_, done := k.users.BeginHelper(id) // No inquiry may begin meanwhile.
+	_, done := k.users.BeginHelper(id) // The Tracker must not open the device for an inquiry while it is being stopped.
 	defer done()
 	k.users.Stopping(id)
 	err := k.Controller.Stop(ctx, id)

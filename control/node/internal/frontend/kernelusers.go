@@ -12,6 +12,11 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
+// This file finds the users of a block device, and claims the device: it holds the device exclusively, so that nobody
+// else can mount it. The daemon must not open a device that it serves, so helper processes do that (helper.go). Whether
+// a device is open at all is the answer of openers.Tracker. The search of /proc supplies the users' names, and replaces
+// that answer if no engine serves the device.
+
 func (k *kernel) Uses(ids []int) map[int]ublk.Use { return k.users.Uses(ids) }
 
 func (k *kernel) KnownUsers(id int) []ublk.Holder { return k.users.KnownUsers(id) }

@@ -14,6 +14,11 @@ import (
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
+// This file passes the NBD sockets and their clients from one daemon to the next, so that clients stay connected across
+// a restart or an upgrade. The daemon that ends starts a holder, a process that only keeps descriptors open, and gives
+// it the sockets together with their state. The next daemon takes them from the holder when it first needs a device. An
+// upgrade moves the resources in groups, called batches, and a batch has a holder of its own.
+
 // leftDevice is the state of a socket that one daemon leaves to the next. It is sent as a gob, so the names of its
 // fields must not change.
 type leftDevice struct {

@@ -13,6 +13,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
+// This file reads and writes records. A record here is the JSON file of one resource, and has nothing to do with the
+// Paxos record of the Primary. Each record has a second copy, the spare, which replaces it if it cannot be read. A
+// record counts only during the boot in which it was written.
+
 var recordFile = stored.Kind{Limit: stored.LargeLimit, IsIndented: true, IsPrivate: true, IsVolatile: true}
 
 // Write replaces the file of a record atomically. It does not sync the file: the run directory is in
@@ -30,7 +34,7 @@ func Write(file string, k Record) error {
 	if err := recordFile.WriteBytes(file, text); err != nil {
 		return err
 	}
-	_ = recordFile.WriteBytes(Spare(file), text) // The record is what counts.
+	_ = recordFile.WriteBytes(Spare(file), text) // The record is valid without its spare.
 	return nil
 }
 
@@ -91,8 +95,8 @@ func Read(file string) (Record, error) { return read(file, filepath.Base(file)) 
 // read is Read for a file that is to have the name base.
 func read(file, base string) (k Record, err error) {
 	err = recordFile.Read(file, &k)
-	// To refuse the record of a later release would end its block devices. That release knows it, and adds only such
-	// keys as an earlier one may pass over.
+	// Refusing the record of a later release would end its block devices. Later releases therefore add only keys that
+	// an earlier one may ignore.
 	if refusal, ok := errors.AsType[*stored.Error](err); ok && refusal.IsOfLaterRelease {
 		err = recordFile.ReadPart(file, &k)
 	}
