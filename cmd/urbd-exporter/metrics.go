@@ -15,6 +15,9 @@ import (
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
+// This file declares all metrics, and turns the daemon's state of a resource into their values. collector.go calls
+// sender.resource for each resource at each scrape.
+
 // A metric describes one family of series. Those that drbd-reactor has too have its names, labels and units, so that
 // its dashboards and alerts work.
 type metric struct {
@@ -32,6 +35,7 @@ var (
 	ofPeerDevice = []string{"name", "conn_name", "peer_node_id", "volume"}
 )
 
+// all lists every metric that has been declared.
 var all []*metric
 
 func list(kind prometheus.ValueType, name, help string, labels []string, more ...string) *metric {
@@ -127,7 +131,7 @@ var (
 	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
 )
 
-// sender passes on values.
+// A sender passes the values of one scrape to Prometheus.
 type sender chan<- prometheus.Metric
 
 func (s sender) put(m *metric, value float64, labels ...string) {
@@ -163,7 +167,7 @@ func (s sender) times(m *metric, words []uint64, labels ...string) {
 	s <- prometheus.MustNewConstHistogram(m.desc, count+words[last-1], float64(words[last])/1e9, buckets, valid(labels)...)
 }
 
-// state puts a series for each state, of which one is 1.
+// state sends one series for each state up to last, with the value 1 for the present state is, and 0 for the others.
 func state[T interface {
 	~uint32
 	String() string

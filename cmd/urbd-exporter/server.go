@@ -14,6 +14,9 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
+// This file has the exporter's HTTP server. Its port needs no authentication, so the server limits what one client can
+// take: time, connections, and queries of the daemon.
+
 // limits keep one client that stalls from taking the exporter away from the others.
 type limits struct {
 	request     time.Duration // A client has this long to send its request.

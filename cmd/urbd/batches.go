@@ -18,7 +18,7 @@ import (
 //	  <--done--                 it serves them
 //
 // The last resources go the way of successor.go, with the lock and the admin socket. So a successor that fails in a batch
-// is taken out like one that fails at the end, and the next term of the old daemon rebuilds all resources.
+// is taken out like one that fails at the end, and the old daemon then rebuilds all resources.
 
 const (
 	// batchTimeout is how long the block devices of a batch may take to come back before the next batch begins.
@@ -51,8 +51,8 @@ func (s *successor) giveBatches(n batchSender) {
 	}
 }
 
-// giveBatch reports whether the successor has got the resources. If their block devices are not back in time, their pause
-// is counted until the upgrade ends.
+// giveBatch hands one batch over, and reports whether the successor has taken it. If its block devices are not back in
+// time, their pause is counted until the upgrade ends.
 func (s *successor) giveBatch(n batchSender, names []string) bool {
 	s.begin()
 	if err := n.HandOverBatch(names); errors.Is(err, node.ErrStuck) {
@@ -80,7 +80,8 @@ func (p *predecessor) takeBatch(ctx context.Context, n batchReceiver, names []st
 	_ = p.send(settle(ctx, n, batchTimeout, names...)) // If the predecessor has gone, the next read fails.
 }
 
-// settle waits until the block devices that have been taken over are back: all, or only those of some resources.
+// settle waits until the block devices that have been taken over serve I/O again, and returns the message for the
+// predecessor. If only names resources, it waits for those alone.
 func settle(ctx context.Context, n batchReceiver, timeout time.Duration, only ...string) (is done) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -20,6 +20,10 @@ import (
 	"github.com/urbd/urbd/internal/health/machine"
 )
 
+// This file has the lifetime of the daemon's process. run prepares the process once, and serve then recovers the
+// resources of the previous daemon and answers the tools, until a signal or an upgrade ends that. In an upgrade the new
+// daemon is the successor, and the old one its predecessor (successor.go). The resources themselves are in node.Node.
+
 // daemon is the state of the process, which serves until it gets a signal or a successor takes over. A term is one
 // period of serving. A process has more than one term only if a successor fails, and the process takes the resources
 // back.
@@ -149,7 +153,7 @@ func (d *daemon) serve(ctx context.Context, from *predecessor, failed *successor
 // announce tells systemd, or the predecessor, that this daemon is serving.
 func (d *daemon) announce(ctx context.Context, n *node.Node, from *predecessor) {
 	if from != nil {
-		from.relieve(ctx, n) // The predecessor tells systemd.
+		from.relieve(ctx, n) // systemd hears of this daemon from the predecessor.
 		return
 	}
 	if err := notify("READY=1"); err != nil {

@@ -38,7 +38,7 @@ func maxResyncs(log zerolog.Logger) int {
 	return envNumber(log, "URBD_MAX_PARALLEL_RESYNCS", 0, math.MaxInt32, "a number, 0 for no limit")
 }
 
-// sumCache returns the memory for stored checksums, in bytes.
+// sumCache returns the size of the cache for stored checksums, in bytes.
 func sumCache(log zerolog.Logger) int64 {
 	usual := int(min(memory.Total(os.DirFS("/"))/64>>20, math.MaxInt32))
 	return int64(envNumber(log, "URBD_CHECKSUM_CACHE_MIB", usual, math.MaxInt32, "a number of MiB")) << 20

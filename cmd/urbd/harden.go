@@ -35,8 +35,7 @@ func harden(log zerolog.Logger) {
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | mclOnFault); err != nil {
 		log.Warn().Err(err).Msg("mlockall")
 	}
-	// An engine's thread that returns from the kernel has to find a free P, if it did
-	// not keep its own.
+	// A thread that returns from io_uring may need a free P of Go's scheduler, so the process gets more Ps than CPUs.
 	n := runtime.GOMAXPROCS(0)
 	runtime.GOMAXPROCS(n + 8)
 	uring.KeepProcessors(n + 4)

@@ -28,6 +28,10 @@ import (
 	"github.com/urbd/urbd/ublk"
 )
 
+// This file chooses what the program does. Without a command it is the daemon (daemon.go). The commands in the usage
+// text are for administrators. The others, such as claim-disk, are helper processes that the daemon starts for system
+// calls which may block on its own devices.
+
 // An engine's goroutine ends together with its thread. This keeps engines off the main thread, which must not end.
 func init() { runtime.LockOSThread() }
 
@@ -144,7 +148,8 @@ func main() {
 		exit(scrubTimer(args[1:], os.Stdout))
 	case command == "witness":
 		exit(runWitness(args[1:]))
-	case command == "supervise" && len(args) > 1 && args[1] == "witness": // The image's entry point comes before a user's words.
+	case command == "supervise" && len(args) > 1 && args[1] == "witness":
+		// The image's entry point is "urbd supervise", and the user's arguments follow it.
 		exit(runWitness(args[2:]))
 	case command == "probe":
 		exit(probe(args[1:], os.Stdout, os.Stderr))
@@ -255,7 +260,7 @@ func newLog(o options, book *logbook.Book) (zerolog.Logger, error) {
 		return zerolog.Nop(), fmt.Errorf("log format %q is neither json nor console", o.logFormat)
 	}
 	zerolog.TimeFieldFormat = zerolog.TimeFormatUnixMs
-	if book != nil { // The book gets the warnings even if the log is to have none.
+	if book != nil { // The logbook, which health reads, gets warnings at any log level.
 		w = zerolog.MultiLevelWriter(&zerolog.FilteredLevelWriter{Writer: zerolog.LevelWriterAdapter{Writer: w}, Level: lvl}, book)
 		lvl = min(lvl, zerolog.WarnLevel)
 	}

@@ -15,6 +15,10 @@ import (
 	"github.com/urbd/urbd/internal/health/logbook"
 )
 
+// This file makes sure that only one daemon runs, and binds the admin port: the netlink port at which urbdsetup reaches
+// the daemon. Any user can bind a free netlink port. So the daemon never releases it, and serves its volumes even while
+// another user's process has it. A term is one period of serving (daemon.go).
+
 // enter makes this process the only daemon of its run directory and network namespace. The caller has to close lock. If
 // taken is not nil, a process that is not root's has bound the admin port.
 func (d *daemon) enter(ctl *control.Control) (lock *os.File, taken *netlink.PortTaken, err error) {
@@ -55,7 +59,7 @@ func (d *daemon) listen(ctl *control.Control) error {
 	}
 	lender, err := ctl.Lend(d.o.runDir)
 	if d.lender != nil {
-		_ = d.lender.Close() // It is that of our last term.
+		_ = d.lender.Close() // This lender is from the previous term.
 	}
 	d.lender = lender
 	if err != nil {

@@ -78,8 +78,8 @@ func askProbe(runDir, question string, timeout time.Duration) (a answer, err err
 	return a, err
 }
 
-// probes is where the daemon answers "urbd probe". It has a socket of its own, because the admin port
-// is served only after the recovery, which may wait for a slow disk.
+// probes answers "urbd probe" in the daemon. It has a socket of its own, because the admin port is served only after
+// the recovery, which may wait for a slow disk.
 type probes struct {
 	node      interface{ Ready() error }
 	listener  net.Listener

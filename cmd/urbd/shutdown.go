@@ -13,11 +13,12 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 )
 
-// A machine that goes down sends SIGTERM to all containers at once, so the users of the volumes still have their last writes
-// to make. An orchestrator that replaces the daemon sends the same signal, but runs a hook first, which can make a file.
+// This file lets a daemon in a container tell a shutdown of the machine from its own replacement. Both send SIGTERM. At
+// a shutdown all containers get the signal at once, so the daemon has to go on serving the last writes of the others.
+// Before a replacement, the orchestrator runs a hook that creates a file, and the daemon then ends at once.
 
 const (
-	stopNoticeEnv = "URBD_STOP_NOTICE" // The path of that file.
+	stopNoticeEnv = "URBD_STOP_NOTICE" // This variable has the path of the hook's file.
 	// shutdownTimeout is below the 60 seconds after which the chart has the daemon killed.
 	shutdownTimeout = 55 * time.Second
 )

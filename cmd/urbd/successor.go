@@ -18,6 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/release"
 )
 
+// This file has both sides of an upgrade. The running daemon, the predecessor, starts the new program as its successor,
+// and hands its resources over while the block devices stay. The type successor is the old daemon's handle on the new
+// one, and the type predecessor is the reverse. upgrade.go decides whether an upgrade may begin.
+
 // takeOver is the command with which a daemon starts its successor. The two exchange lines of JSON over a socket pair:
 //
 //	old                       new
@@ -41,7 +45,8 @@ const (
 	deviceTimeout = 10 * time.Second
 )
 
-// hello is what a successor says when it is ready. It learns the level of its predecessor from that daemon's facts.
+// hello is what a successor sends when it is ready. It has checked the predecessor's protocol level before, by asking
+// that daemon as a tool would.
 type hello struct {
 	Version string        `json:"Version"`
 	Level   release.Level `json:"Level"`
@@ -52,11 +57,12 @@ func ownHello() hello {
 	return hello{Version: version, Level: release.Current}
 }
 
-// goAhead tells the successor what it may take over: the resources of one batch, or all the rest if Turn is empty.
+// goAhead tells the successor what it may take over: the resources of one batch, or all the rest if Batch is empty.
 type goAhead struct {
 	Batch []string `json:"Turn,omitempty"`
 }
 
+// done is the successor's answer when it serves what it was given, or has failed.
 type done struct {
 	Waits string `json:"Waits,omitempty"` // The devices that are not back yet, and why.
 	Err   string `json:"Err,omitempty"`
@@ -135,8 +141,8 @@ func (s *successor) begin() {
 	}
 }
 
-// takeOver lets the successor take over, after this daemon has closed everything. closing is the error of that.
-// takeOver returns false if the successor has failed, and this daemon has to serve again.
+// takeOver lets the successor take over, after this daemon has closed all resources. closing is the error of that
+// close. takeOver returns false if the successor has failed, and this daemon has to serve again.
 func (s *successor) takeOver(closing error) bool {
 	if closing != nil {
 		s.d.log.Error().Err(closing).Msg("what is handed over was not closed in order")

@@ -16,9 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A container ends with its first process, but an upgrade ends the daemon's process. So the first process is a
-// supervisor, which does what systemd does for urbd.service. The daemon reports by sd_notify when it is ready and which
-// process has taken over, so the supervisor works with every version of the daemon.
+// This file has "urbd supervise", the first process of a container. A container ends with its first process, but an
+// upgrade or a crash ends the daemon's process. So the supervisor does what systemd does for urbd.service: it restarts
+// a crashed daemon, and follows an upgrade to the new process, the successor. The daemon reports both its readiness and
+// its successor by sd_notify messages ("notices"), so the supervisor works with every version of the daemon.
 
 // restartPause is the least time between two starts of the daemon.
 const restartPause = time.Second
@@ -93,7 +94,7 @@ func (s *supervisor) run() (code int, err error) {
 			if code = exitCode(status); code == 0 || s.stopping || !s.served {
 				return code, nil
 			}
-			// An orchestrator would wait up to minutes before the next container, and I/O with it.
+			// If the container ended, I/O would wait for minutes, until the orchestrator starts the next one.
 			s.log.Error().Int("exit", code).Msg("the daemon has died: starting another")
 			s.daemon, again = 0, time.After(restartPause-time.Since(s.started))
 		}
@@ -182,8 +183,8 @@ func (s *supervisor) follow(pid int) {
 	}
 }
 
-// survivor returns a child of ours that serves the run directory, or 0. A successor goes on if the
-// daemon dies in the middle of an upgrade, and then nobody tells us.
+// survivor returns a child of ours that serves the run directory, or 0. If the daemon dies in the middle of an upgrade,
+// its successor goes on, and no notice names it.
 func (s *supervisor) survivor() int {
 	lock := s.locked()
 	if lock.Type == unix.F_UNLCK || lock.Pid <= 0 {

@@ -18,6 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/jsonform"
 )
 
+// This file has both ends of "urbd upgrade": the command, and the server in the running daemon that gets its request
+// over a Unix socket. The server refuses an upgrade that would stall I/O or lose a connection. Otherwise it starts the
+// new program as the daemon's successor, and successor.go hands the resources over.
+
 const upgradeUsage = `Usage: urbd upgrade [options] [PROGRAM]
 
 Has the running daemon hand over to PROGRAM, or to the program that is called here.
@@ -46,12 +50,13 @@ Options:
 // upgradeRequest is what "urbd upgrade" sends to the daemon.
 type upgradeRequest struct {
 	Program string `json:"Program"`
-	// They identify the program's file, because the daemon may see other mounts.
+	// Dev and Ino identify the program's file, because the daemon may see other mounts.
 	Dev   uint64 `json:"Dev"`
 	Ino   uint64 `json:"Ino"`
 	Force bool   `json:"Force,omitempty"` // It overrides the refusals for connections, votes, hung disks and slow writes.
 }
 
+// answer is the daemon's reply to "urbd upgrade" and to "urbd probe". Waits says what is not ready yet.
 type answer struct {
 	Text  string `json:"Text,omitempty"`
 	Waits string `json:"Waits,omitempty"`
@@ -131,7 +136,7 @@ func statProgram(path string) (*unix.Stat_t, error) {
 
 func upgradeSocketPath(runDir string) string { return filepath.Join(runDir, "upgrade.sock") }
 
-// served is what an upgrade has to know of the resources: a node.Node.
+// served is the part of a node.Node that the checks before an upgrade need.
 type served interface {
 	Snapshot() []control.Resource
 	Reconnectable() error
@@ -144,7 +149,7 @@ type served interface {
 type upgradeServer struct {
 	d      *daemon
 	listen *net.UnixListener
-	stop   func() // It ends the daemon's term.
+	stop   func() // It makes the daemon stop serving, so that the handover begins.
 	node   served
 
 	one  sync.Mutex // It allows one upgrade at a time.

@@ -17,11 +17,14 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
+// This file parses urbdmeta's command line, has the table of its commands, and opens the device with the meta data.
+// Each command is a method of call, and most begin with load.
+
 // call is one command line: DEVICE FORMAT MD-DEVICE INDEX COMMAND [ARGS].
 type call struct {
 	*env
 	opt       options
-	minor     int // -1: none
+	minor     int // The volume's minor, or -1 if none was named.
 	version   md.Version
 	device    string
 	placement md.Placement
@@ -36,17 +39,17 @@ type call struct {
 type command struct {
 	name    string
 	run     func(*call) error
-	changes bool // refused while the daemon holds the minor
-	needsID bool // --node-id has to be given, in version 9
-	takesID bool
-	noOpen  bool
+	changes bool   // The command writes, and is refused while the daemon has the minor.
+	needsID bool   // --node-id is required for meta data of version 9.
+	takesID bool   // --node-id is optional.
+	noOpen  bool   // The command needs no device.
 	args    string // for the help
 	help    string
 }
 
 var commandTable []command
 
-func init() { // the help command reads the table
+func init() { // An init function breaks the initialisation cycle through the help.
 	commandTable = []command{
 		{name: "get-gi", run: (*call).getGI, needsID: true, help: "print generation UUIDs and flags"},
 		{name: "show-gi", run: (*call).showGI, needsID: true, help: "the same, explained"},
@@ -313,8 +316,8 @@ func (c *call) place() mdfile.Location {
 	return p
 }
 
-// load opens the meta data in the version that the command line names. A command
-// that changes something moves those of a device that has grown to its end first.
+// load opens the meta data in the version that the command line names. If the device has grown and the command writes,
+// load first moves the meta data to the new end.
 func (c *call) load() (*mdfile.File, error) {
 	f, err := c.findOwn()
 	if err != nil {
@@ -333,7 +336,7 @@ func (c *call) checkVersion(f *mdfile.File) error {
 	return &md.Error{Problem: md.UnknownVersion, Detail: fmt.Sprintf("%v Magic number not found, it is %v", c.version, f.Super.Version)}
 }
 
-// unclean refuses what needs a clean activity log.
+// unclean returns the refusal of a command that needs the activity log applied first.
 func (c *call) unclean() error {
 	return fail(exitFailed, refusal.Because(`Found meta data is "unclean", please apply-al first`).Then("%s", c.adviseOnMetaData(md.Unclean)))
 }

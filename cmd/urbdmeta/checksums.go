@@ -12,7 +12,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file decides whether create-md gives a disk checksums.
+// This file decides whether create-md gives a disk stored checksums. They take room in front of internal meta data, so
+// a disk gets them only if none of its existing data can lie in that room.
 
 func (c *call) canHaveChecksums() bool {
 	return c.isInternal() && c.version == md.V09
@@ -30,15 +31,16 @@ func (c *call) checkChecksumsPossible() error {
 	return nil
 }
 
-// formerUse is what a disk tells of the volume that it has had.
+// formerUse is what a disk's old meta data say of the volume that it had.
 type formerUse struct {
-	size            unit.Sector // It is 0 if that is not known.
-	limit           unit.Sector // Without a size: checksums began here, so no data lie beyond. It may be 0.
+	size            unit.Sector // The size of that volume, or 0 if it is not known.
+	limit           unit.Sector // If size is 0: where the checksums began, which no data exceed. It may be 0 too.
 	wantedChecksums bool
-	hasDeclined     bool
+	hasDeclined     bool // The disk was made with --no-checksums.
 }
 
-// formerUseOf reads the former use from the old meta data. If old is nil, a label of checksums may have outlasted them.
+// formerUseOf reads the former use from the old meta data. If old is nil, it looks for a header of checksums that has
+// outlasted them.
 func formerUseOf(old *mdfile.File, place mdfile.Location, fresh md.Superblock) (formerUse, error) {
 	if old == nil {
 		l, err := fresh.CheckPlace(place.Placement, place.Capacity)
@@ -55,9 +57,9 @@ func formerUseOf(old *mdfile.File, place mdfile.Location, fresh md.Superblock) (
 	return was, nil
 }
 
-// createWithChecksumsIfDue writes fresh meta data in the place of old, which may be nil. Data that the disk seems to
-// hold keep all their room, so the disk may have to go without checksums. The stored checksums never stay, because
-// create-md is also the way on after a disk was written directly.
+// createWithChecksumsIfDue writes fresh meta data in place of old, which may be nil. Data that the disk seems to have
+// keep all their room, so the disk may get no checksums. Old checksums are always discarded, because create-md is also
+// the remedy for a disk that was written without urbd.
 func (c *call) createWithChecksumsIfDue(place mdfile.Location, sb md.Superblock, old *mdfile.File) (*mdfile.File, error) {
 	if !c.canHaveChecksums() {
 		return mdfile.Create(place, sb)

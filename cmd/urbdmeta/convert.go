@@ -10,7 +10,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the part of create-md that converts the meta data on a device to the other version.
+// This file has the part of create-md that converts the meta data on a device between v08 (DRBD 8.4) and v09. A v08
+// bitmap has one slot, for one peer, so keepslots.go chooses which slot of v09 survives.
 
 // convert rewrites the superblock in the other version. Bitmap and activity log stay where they are, unless the device has
 // grown, or their geometry has to change.
@@ -43,7 +44,8 @@ func (c *call) convert(old *mdfile.File) (err error) {
 	return c.convertWithNewBitmap(old, sb, slot)
 }
 
-// converted returns the superblock in the other version, and the bitmap slot that survives. That is -1 if nothing tells which.
+// converted returns the superblock in the other version, and the bitmap slot that survives, or -1 if nothing says which
+// one.
 func (c *call) converted(old *md.Superblock) (sb md.Superblock, slot int, err error) {
 	if c.version == md.V09 {
 		peers, err := c.maxPeers()

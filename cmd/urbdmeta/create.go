@@ -15,6 +15,10 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file has the command create-md. It asks before it overwrites anything, with the questions and messages of
+// drbdmeta. convert.go has the conversion of existing meta data, data.go the check for a file system, and checksums.go
+// the decision on checksums.
+
 // createMD makes fresh meta data, and first asks about what is on the device. It overwrites meta data of the same
 // version, and converts those of the other version. It never cuts off a file system that reaches into their place.
 func (c *call) createMD() error {
@@ -122,7 +126,7 @@ func (c *call) tooSmall(err error) error {
 		Then("Make %s larger, or name another device. Meta data need about 32 KiB for each GiB of data and each peer, and 1 MiB more.", c.device))
 }
 
-// preset applies the options that give fresh meta data a history.
+// preset applies the options that give fresh meta data a size, a disk state, peers and generation UUIDs.
 func (c *call) preset(sb *md.Superblock) error {
 	l, err := sb.CheckPlace(c.placement, c.dev.size)
 	if err != nil {
@@ -250,7 +254,7 @@ func (c *call) create(sb md.Superblock, old *mdfile.File) error {
 	return c.finish(f, nil)
 }
 
-// finish reports what became of f.
+// finish returns err, or else records where the meta data f are, and prints drbdmeta's line of success.
 func (c *call) finish(f *mdfile.File, err error) error {
 	if err != nil {
 		return err

@@ -10,6 +10,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file has get-gi, show-gi and set-gi. The generation identifiers (GI) are four UUIDs and a list of flags, which
+// drbdmeta writes as one line with colons between them.
+
 // giFlag is one flag of the generation identifiers, of the device or the peer.
 type giFlag struct {
 	device md.Flags
@@ -90,8 +93,8 @@ func (g gi) String() string {
 	return b.String()
 }
 
-// parse changes what s names: UUIDs and flags separated by colons, an empty
-// field keeps the old value, and so do those that are missing at the end.
+// parse sets the values in s, which has UUIDs and flags separated by colons. A field that is empty or missing keeps its
+// old value.
 func (g gi) parse(s string) error {
 	fields := strings.Split(s, ":")
 	uuids := g.uuids()

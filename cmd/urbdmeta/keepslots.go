@@ -11,8 +11,11 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
-// This file chooses the bitmap slots that survive a conversion to version 8, or a restore with --max-peers.
+// This file chooses the bitmap slots that survive a conversion to version 8, or a restore with --max-peers. A slot is
+// the bitmap for one peer, which is its owner. A slot without an owner is a spare: it marks all writes since day 0, the
+// generation in which the disks were new.
 
+// namesSlots reports whether the command line has --peers or --bitmap-slots.
 func (c *call) namesSlots() bool { return c.opt.keptPeers|c.opt.keptSlots != 0 }
 
 func refuseNeedlessChoice() error {
@@ -21,7 +24,7 @@ func refuseNeedlessChoice() error {
 }
 
 // ownedSlots returns the slots of the peers that --peers names, or without that option all slots that have an owner.
-// where ends the refusal of a peer without a slot.
+// The text where is appended to the refusal of a peer without a slot.
 func (c *call) ownedSlots(sb *md.Superblock, where string) (slots []int, err error) {
 	for node, p := range sb.Peers {
 		isNamed := c.opt.keptPeers>>node&1 != 0

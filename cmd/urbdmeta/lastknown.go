@@ -11,6 +11,10 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
+// This file finds internal meta data after their disk has grown while it was detached. They then lie where the disk
+// used to end. A note in /var/lib/urbd (package lastknown) has the disk's last size, which leads to them, and they are
+// then moved to the new end.
+
 // note records where the meta data are, so that they can be found when the device has grown. The meta data work without
 // the note, so an error is only printed.
 func (c *call) note(f *mdfile.File) {
@@ -30,8 +34,8 @@ func (c *call) note(f *mdfile.File) {
 // recorded only in a folder that the user has named.
 func (c *call) notes() bool { return c.minor >= 0 || c.opt.varLib != "" }
 
-// find opens the meta data of any version: those at their place, or those that
-// stayed behind when the device grew. f.Capacity tells which.
+// find opens the meta data of any version, at their proper place or where the device ended before it grew. In the
+// second case, the result's Capacity is the old size.
 func (c *call) find() (*mdfile.File, error) {
 	f, err := mdfile.Open(c.place())
 	if err == nil || !c.notes() {

@@ -37,7 +37,7 @@ const (
 type exitError struct {
 	code    int
 	why     *refusal.Error
-	printed bool // The command has printed the cause in a form of its own.
+	printed bool // The command has already printed the cause, in a form of its own.
 }
 
 func (e *exitError) Error() string    { return e.why.Error() }
@@ -56,7 +56,7 @@ type env struct {
 	argv           []string
 	isForDRBDAdm   bool     // The caller is urbdadm under the name drbdadm.
 	runDir         string   // of the daemon
-	varLib         []string // where sizes of devices are noted; ours first, then DRBD's
+	varLib         []string // The folders with the notes of device sizes: ours first, then DRBD's.
 	now            func() time.Time
 }
 
@@ -113,14 +113,14 @@ func (e *env) printCause(err error) int {
 	return exitFailed
 }
 
-// refused says what is wrong with the meta data found. No signature at all is
-// the common case and has a line that scripts look for.
+// refused prints what is wrong with the meta data, and returns the exit code. Scripts look for the line "No valid meta
+// data found".
 func (e *env) refused(bad *md.Error) int {
 	switch bad.Problem {
 	case md.TooSmall:
 		fmt.Fprintln(e.stderr, bad)
 		return exitBadInput
-	case md.UnknownFeature: // Without the line below, after which scripts make new meta data.
+	case md.UnknownFeature: // The usual last line is left out, because scripts make new meta data when they see it.
 		fmt.Fprintln(e.stderr, bad)
 		return exitFailed
 	case md.NoSignature:

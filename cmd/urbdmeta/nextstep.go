@@ -12,7 +12,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file says what to do about a refusal. The line before it has the words of drbdmeta.
+// This file has the advice that follows a refusal, and tells the user what to do next. The refusal itself has the words
+// of drbdmeta.
 
 const commandLine = "Write the command as in 'urbdmeta 1 v09 /dev/sdb internal dump-md', or let urbdadm do that: 'urbdadm dump-md' with the name of a resource."
 

@@ -14,12 +14,12 @@ import (
 type options struct {
 	force, quiet, verbose, dryRun, ignoreSanity, help, version bool
 
-	nodeID        int // -1 not given
+	nodeID        int // It is -1 if the option was not given.
 	maxBioSize    uint64
 	effectiveSize uint64 // bytes, or the number as it was typed if effectiveSizeIsPlain
 	keptPeers     uint64 // a mask of node ids
 	keptSlots     uint64 // a mask of bitmap slots
-	maxPeers      uint32 // 0 not given
+	maxPeers      uint32 // It is 0 if the option was not given.
 	bitmapMode    string
 	diskfulPeers  uint64
 	stripes       uint64

@@ -8,8 +8,9 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
-// repairMD removes what other tools may have left in meta data of version 9, and what DRBD 9 stumbles over: bits beyond the
-// end, a bitmap UUID toward the node itself, and unused records that disagree about day 0. It moves no meta data.
+// repairMD removes what other tools may have left in meta data of version 9, and what DRBD 9 stumbles over: bits beyond
+// the end, a bitmap UUID toward the node itself, and unused peer records that disagree about the UUID of day 0, the
+// generation in which the disks were new. It moves no meta data.
 func (c *call) repairMD() error {
 	f, err := mdfile.OpenAsIs(c.place())
 	if err != nil {

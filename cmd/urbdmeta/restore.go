@@ -14,6 +14,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
+// This file has verify-dump and restore-md. Both read the text that dump-md prints, and restore-md writes it to the
+// device as meta data.
+
 // readDump reads the dump that the command line names, or standard input.
 func (c *call) readDump() (*mdfile.Image, error) {
 	in := c.stdin
@@ -34,8 +37,8 @@ func (c *call) readDump() (*mdfile.Image, error) {
 	return img, err
 }
 
-// dumpToRestore is readDump for a dump that has to be of the version on the command line, with the changes that the
-// options ask for.
+// dumpToRestore reads the dump, checks that it has the version that the command line names, and applies the options to
+// it.
 func (c *call) dumpToRestore() (*mdfile.Image, error) {
 	img, err := c.readDump()
 	if err != nil {
@@ -67,7 +70,8 @@ func (c *call) dumpToRestore() (*mdfile.Image, error) {
 	return img, nil
 }
 
-// detailOf returns the text of an error without the words with which an md.Error speaks of meta data on a disk.
+// detailOf returns the text of an error. For an md.Error it returns only the detail, because the full text speaks of a
+// disk, and not of a dump.
 func detailOf(err error) string {
 	if bad, ok := errors.AsType[*md.Error](err); ok {
 		return bad.Detail

@@ -15,8 +15,9 @@ import (
 
 func (c *call) isInternal() bool { return c.placement == md.Internal || c.placement == md.FlexInternal }
 
-// checkRoom asks or refuses if sb would overwrite data in the place of old, which may be nil. It returns the layout of
-// sb. A refusal begins with taker, which names what needs the room, and ends with the line verdict.
+// checkRoom returns the layout of the new meta data sb, which replace old (or nil). It asks or refuses if they would
+// overwrite data. A refusal begins with the text taker, which names what needs the room, and ends with the line
+// verdict.
 func (c *call) checkRoom(old *mdfile.File, sb md.Superblock, taker, verdict string) (md.Layout, error) {
 	l, err := sb.Shape(c.placement, c.dev.size).Layout()
 	if err != nil {

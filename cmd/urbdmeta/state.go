@@ -13,12 +13,16 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
+// applyAL marks all extents of the activity log as out of sync, as is needed after a crash.
+// This file has the small commands that read or change one aspect of existing meta data, such as apply-al, outdate and
+// forget-peer, and dump-md.
+
 func (c *call) applyAL() error {
 	f, err := c.load()
 	if err != nil {
 		return err
 	}
-	if f.Super.CrashedWithoutLog() { // The daemon marks these at its attach, but not every DRBD does.
+	if f.Super.CrashedWithoutLog() { // urbd's daemon would mark the blocks at its attach, but not every DRBD does.
 		fmt.Fprintln(c.stderr, "The node has crashed as Primary while its activity log was off, so all blocks are marked as out of sync.")
 		if err := f.MarkAll(); err != nil {
 			return err
@@ -77,8 +81,8 @@ func (c *call) outdate() error {
 	return f.Store()
 }
 
-// invalidate makes every peer a source of a full sync: its slot is set at the
-// next attach.
+// invalidate marks the disk as Inconsistent, and asks for a full resync from every peer. The bits are set at the next
+// attach.
 func (c *call) invalidate() error {
 	f, err := c.load()
 	if err != nil {
@@ -141,8 +145,8 @@ func (c *call) writeDevUUID() error {
 	return nil
 }
 
-// forgetPeer frees the bitmap slot of a peer. What the slot holds afterwards is
-// what a peer that joins later may rely on, see mdfile.
+// forgetPeer frees the bitmap slot of a peer. The slot then marks all blocks that a new peer would lack: it becomes a
+// copy of a spare slot, or gets all bits set.
 func (c *call) forgetPeer() error {
 	f, err := c.loadClean()
 	if err != nil {

@@ -14,6 +14,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file has dump-superblock. Its JSON is written by hand, to have the keys, the order and the layout of drbdmeta's.
+
 // dumpSuperblock prints the superblock alone, valid or not: as JSON, as hex
 // dump, or as it is.
 func (c *call) dumpSuperblock() error {
@@ -44,7 +46,7 @@ func (c *call) hexdumpSuperblock() error {
 	return c.dumpSuperblock()
 }
 
-const exitNotFound = 3 // dump-superblock of something that is none
+const exitNotFound = 3 // dump-superblock has found no valid superblock.
 
 // jsonSuperblock prints the fields in the order of the block on disk.
 func (c *call) jsonSuperblock(block []byte, at uint64) error {
@@ -89,7 +91,7 @@ func (j jsonPrinter) number(name string, v int64) { j.printf("  %q: %d,\n", name
 
 func magicOf(block []byte) uint32 { return binary.BigEndian.Uint32(block[0x3c:]) }
 
-// common are the fields that both versions have, in this order.
+// common prints the fields that both versions have.
 func (j jsonPrinter) common(sb *md.Superblock, flags md.Flags, block []byte) {
 	j.word("flags", uint32(flags))
 	j.word("magic", magicOf(block))

@@ -19,23 +19,27 @@ import (
 	"github.com/urbd/urbd/internal/cli/spelling"
 )
 
+// This file parses the arguments and options of one command into a call. command.go says what each command takes. An
+// option becomes a field of the netlink request, with the number that DRBD gives it, while a flag only steers this
+// tool. change.go turns the call into a message.
+
 // errHelp asks for the usage of the command.
 var errHelp = errors.New("help")
 
 // A call is a command with its arguments understood.
 type call struct {
 	*command
-	args   []string          // as typed, one for each of command.args
-	given  map[string]string // flags; the value of one without is ""
-	fields []genl.FieldValue // options
-	reset  bool              // --set-defaults
+	args   []string          // The arguments as typed, one for each of command.args.
+	given  map[string]string // The flags that were given. A flag without a value has "".
+	fields []genl.FieldValue // The options, as fields of the request.
+	reset  bool              // --set-defaults was given.
 
-	id    genl.CfgContext
+	id    genl.CfgContext // The resource, peer and volume that the arguments name.
 	minor uint32
-	extra []part // sets that follow from arguments
+	extra []part // Further attributes of the request, which come from arguments.
 }
 
-// part is a set with some of its fields.
+// A part is a nested attribute of a request, with some of its fields.
 type part struct {
 	nest   genl.Nest
 	fields []genl.FieldValue
@@ -117,8 +121,8 @@ func (c *call) split(args []string) error {
 
 func isNumber(s string) bool { _, err := strconv.Atoi(s); return err == nil }
 
-// With secretNotice in place of --shared-secret the secret stands in the environment,
-// which only root reads, not in the arguments. urbdadm does so.
+// The option secretNotice replaces --shared-secret, and takes the secret from the variable secretName. urbdadm uses it,
+// because every user can read a command line.
 const (
 	secretNotice = "secret-from-environment"
 	secretName   = "URBD_SHARED_SECRET"
@@ -208,7 +212,7 @@ func (c *call) flag(f flag, value string) error {
 		return err
 	}
 	if f.name == "overwrite-data-of-peer" {
-		c.fields = append(c.fields, genl.FieldValue{Number: 1, Value: true}) // --force, as it was called once
+		c.fields = append(c.fields, genl.FieldValue{Number: 1, Value: true}) // That is the old name of --force.
 	}
 	if f.name == "keep-data" {
 		c.fields = append(c.fields, genl.FieldValue{Number: 40, Value: true}) // ResizeParms.KeepData
@@ -238,7 +242,7 @@ func (f flag) check(value string) error {
 	return nil
 }
 
-// argument understands one argument by its name.
+// argument parses the text of the argument that the command's table calls name.
 func (c *call) argument(name, text string) (err error) {
 	if isQuestionAboutAll := c.all && c.request == 0; text == "" && !isQuestionAboutAll {
 		return refusal.Because("Missing argument '%s'", name).Then("A name or a number cannot be empty. Give the arguments %s.", c.argumentText())

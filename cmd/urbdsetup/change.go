@@ -15,6 +15,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
+// This file runs the commands that change something. Each sends one request to the daemon, repeats it while the daemon
+// is in a transient state, and prints a refusal in drbdsetup's words, followed by advice from nextstep.go.
+
 // change sends the request of a command and prints the daemon's answer.
 func change(t *tool, c *call) int {
 	t.warnOfIdleOptions(c)
@@ -70,7 +73,7 @@ func (c *call) message() *genl.Message {
 	return m
 }
 
-// How long a request is repeated that met a state which is about to change.
+// A request that meets a transient state is repeated with a backoff from retryFirst on, for retryTotal at most.
 const (
 	retryFirst = time.Second / 16
 	retryTotal = 10 * time.Second
@@ -145,7 +148,8 @@ func (t *tool) refusalLines(c *call, code genl.RetCode, info *genl.CfgReply) []s
 	object, cause := c.object(), news(code, info.InfoText)
 	text := failure(object, code)
 	firstLine, _, _ := strings.Cut(text, "\n")
-	// These two go on to name DRBD's command. It would also be wrong to advise new meta data where there are some.
+	// DRBD's text for these two codes goes on to advise a command of drbdadm. That part is cut off under our own name,
+	// and whenever it would advise new meta data for a disk that may have some.
 	if code == genl.ErrMDInvalid && mayHaveMetaData(info) || !t.underDRBDName() && (code == genl.ErrMDInvalid || code == genl.ErrMDUnclean) {
 		text = firstLine
 	}
@@ -169,7 +173,7 @@ func (t *tool) refusalLines(c *call, code genl.RetCode, info *genl.CfgReply) []s
 	return lines
 }
 
-// news returns what the lines say beyond the text of the code.
+// news returns the daemon's lines without what only repeats the text of the code.
 func news(code genl.RetCode, lines []string) (out []string) {
 	said, _, _ := strings.Cut(code.Text(), "\n")
 	for _, line := range lines {
@@ -186,8 +190,8 @@ func news(code genl.RetCode, lines []string) (out []string) {
 	return out
 }
 
-// mayHaveMetaData reports whether the daemon, which refused with ErrMDInvalid, has more to say than that code, and has
-// not said that the disk has no meta data.
+// mayHaveMetaData reports whether a disk that was refused with ErrMDInvalid may have meta data all the same: the daemon
+// has given a reason, and that is not their absence.
 func mayHaveMetaData(info *genl.CfgReply) bool {
 	return len(info.InfoText) > 0 && info.Cause != state.CauseNoMetaData
 }
@@ -216,7 +220,7 @@ func newMinor(t *tool, c *call) int {
 	return change(t, c)
 }
 
-// down takes one resource or all of them apart; one that is unknown is down.
+// down takes one resource down, or all. An unknown resource counts as down.
 func down(t *tool, c *call) int {
 	names := []string{c.id.ResourceName}
 	if c.id.ResourceName == "all" {

@@ -9,17 +9,17 @@ import (
 type command struct {
 	name    string
 	summary string
-	args    []string // names of what must follow
+	args    []string // The names of the required arguments.
 	all     bool     // "all" may stand for the resource, and is meant if it is missing
 	flags   []flag   // options that stay in the tool
 	run     func(*tool, *call) int
 
-	request     genl.Command // sent by change
+	request     genl.Command // The request that the function change sends.
 	options     *genl.OptionSet
-	fixed       bool // options that are fixed at creation may be given
-	setDefaults bool
+	fixed       bool // Options that can be set only at creation are accepted.
+	setDefaults bool // The command takes --set-defaults.
 
-	doneWithoutDaemon bool
+	doneWithoutDaemon bool // It may succeed without a daemon (recorded.go).
 	hidden            bool
 	examples          []string
 }

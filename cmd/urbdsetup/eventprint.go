@@ -13,17 +13,22 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
+// This file prints the lines of events2, exactly as drbdsetup does. It compares two states of a resource, and prints
+// one line for each object that differs: the resource, a connection, a device, a peer device (a volume on a peer) or a
+// path. The parameter isNew is the action for a new object: "exists" in the first dump, and "create" later. A transient
+// state is one that the daemon is about to change again.
+
 // eventPrinter prints the lines of events2.
 type eventPrinter struct {
 	w          io.Writer
 	paint      painter
 	timestamps bool
 	statistics bool
-	full       bool // print every group of an object that changed at all
-	diff       bool // key:old->new
-	verbose    int  // of peer device statistics
+	full       bool // --full: a line has all values of its object, also the unchanged ones.
+	diff       bool // --diff: values are printed as key:old->new.
+	verbose    int  // How detailed the statistics of a peer device are.
 
-	held map[string]client.Promotion // by resource: what was printed last, while its states are transient
+	held map[string]client.Promotion // By resource, the values that were printed last in a transient state.
 }
 
 func newEventPrinter(w io.Writer, c *call) (*eventPrinter, error) {
@@ -36,7 +41,7 @@ func newEventPrinter(w io.Writer, c *call) (*eventPrinter, error) {
 			p.verbose++
 		}
 	}
-	_, err := newPainter(w, c) // only to refuse what it does not know
+	_, err := newPainter(w, c) // This only refuses an unknown --color.
 	return p, err
 }
 
@@ -71,7 +76,7 @@ func (g *groups) one(key, old, value string) {
 	}
 }
 
-// print ends the line; what says nothing is printed only where the object does so.
+// print prints the line, with the collected words behind the action and the object.
 func (g *groups) print(action, object string) {
 	g.line("%s", strings.Join(append([]string{action, object}, g.words...), " "))
 }
@@ -107,7 +112,7 @@ func (p *eventPrinter) change(isNew string, old, next *control.Resource, transie
 	p.destroyed(was, next)
 }
 
-// inside prints what belongs to a connection that is still there.
+// inside prints the changes of the peer devices and paths of a connection that still exists.
 func (p *eventPrinter) inside(isNew string, r *control.Resource, old, c *control.Connection) {
 	was := old
 	if was == nil {
@@ -167,7 +172,7 @@ func pathKeys(name string, c *control.Connection, s *control.PathState) string {
 	return fmt.Sprintf("%s local:%v peer:%v", connKeys(name, c), s.MyAddr, s.PeerAddr)
 }
 
-// action is isNew for what was not there before.
+// action returns "change" for an object that was known before, and else isNew.
 func action(known bool, isNew string) string {
 	if known {
 		return "change"
@@ -224,7 +229,7 @@ func (p *eventPrinter) resource(isNew string, old, r *control.Resource, transien
 		g.add("write-ordering:" + writeOrdering(r.Stats.WriteOrdering))
 	}
 	if promotionChanged || p.full {
-		if p.diff { // both, also where one has not changed
+		if p.diff { // drbdsetup prints both values, even if only one has changed.
 			g.add("may_promote:"+cmp.Or(may, "UNKNOWN")+"->"+yesNo(newPromotion.May), fmt.Sprintf("promotion_score:%d->%d", oldPromotion.Score, newPromotion.Score))
 		} else {
 			g.add("may_promote:"+yesNo(newPromotion.May), fmt.Sprintf("promotion_score:%d", newPromotion.Score))
@@ -252,7 +257,7 @@ func (p *eventPrinter) device(isNew string, r *control.Resource, old, d *control
 		g.one("disk", before(p.paint.disk(was.DiskState)), p.paint.disk(i.DiskState))
 		g.one("client", before(yesNo(was.IntentionalDiskless)), yesNo(i.IntentionalDiskless))
 		g.one("open", before(yesNo(was.IsOpen)), yesNo(i.IsOpen))
-		if known || !p.diff { // drbdsetup leaves it out there
+		if known || !p.diff { // With --diff, drbdsetup prints no quorum for a new device.
 			g.one("quorum", before(yesNo(was.HasQuorum)), yesNo(i.HasQuorum))
 		}
 	}

@@ -18,6 +18,10 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
+// This file has the main loop of "urbdsetup events2". It prints the daemon's state (the dump), and then each change.
+// stream.go receives the events and keeps the state, eventprint.go prints the lines, and successor.go carries on with
+// the next daemon after a restart. With --poll, an "n" on standard input asks for the state again.
+
 // events2 prints the state and then each change of it as a line.
 func events2(t *tool, c *call) int {
 	e, err := newEvents(t, c)
@@ -46,7 +50,7 @@ func events2(t *tool, c *call) int {
 	}
 }
 
-// events is a stream that is printed.
+// events is the state of one run of events2.
 type events struct {
 	stream
 	*eventPrinter
@@ -54,15 +58,15 @@ type events struct {
 	out           *bufio.Writer
 	now, poll     bool
 	rcvbuf        int
-	unwatch       func()
+	unwatch       func()        // It stops watching for the end of the daemon.
 	timeout       time.Duration // How long the next daemon is waited for; 0: not at all.
 	ended         time.Time     // When the daemon has ended; zero while one is followed.
 	successorSeen bool          // The next daemon has answered, but has sent no event yet.
-	quit          atomic.Bool   // asked for on standard input or by a signal
+	quit          atomic.Bool   // Standard input or a signal has asked to quit.
 
-	mu    sync.Mutex // for what follows, and for replacing the client, which other goroutines interrupt
-	again bool       // the state is asked for on standard input
-	idle  bool       // the stream waits for an event
+	mu    sync.Mutex // It guards the next two fields, and the replacement of the client.
+	again bool       // Standard input has asked for the state again.
+	idle  bool       // The main loop is waiting for an event.
 }
 
 func newEvents(t *tool, c *call) (*events, error) {
@@ -102,7 +106,7 @@ func (e *events) subscribeUnlessNow(c *call) error {
 	return e.subscribe(size)
 }
 
-// dump prints everything as existing. One that is cut short lacks its last line.
+// dump prints the whole state with the action "exists". The line "exists -" follows only if the dump is complete.
 func (e *events) dump() error {
 	_, err := e.reload()
 	for _, r := range e.model.resources {
@@ -227,7 +231,7 @@ func (e *events) interrupt() {
 	e.client.Interrupt()
 }
 
-// beginWait tells whether there is nothing to do but to wait for an event.
+// beginWait marks the main loop as waiting, and returns true, unless the state has been asked for again.
 func (e *events) beginWait() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -241,8 +245,8 @@ func (e *events) endWait() {
 	e.idle = false
 }
 
-// askAgain has the state read once more. It does not interrupt a dump that is under way. The daemon would still finish
-// each dump, and a daemon that is slower than the polls would never be heard.
+// askAgain has the state read once more. It does not interrupt a dump that is under way, because no dump would ever be
+// completed if the requests came faster than the daemon answers.
 func (e *events) askAgain() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

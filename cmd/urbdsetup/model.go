@@ -8,6 +8,9 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
+// This file keeps a copy of the daemon's state, the model, and updates it from the daemon's notifications. stream.go
+// feeds it, for events2 and the wait commands.
+
 // model is the tree of objects that the events describe. In every list the newest object is first, which is the order
 // in which events2 prints them.
 type model struct {
@@ -27,17 +30,17 @@ func (m *model) remove(name string) {
 	m.resources = slices.DeleteFunc(m.resources, func(r *control.Resource) bool { return r.Name == name })
 }
 
-// note is a notification that was understood.
+// A note is a decoded notification of the daemon.
 type note struct {
 	cmd   genl.Command
-	typ   genl.Notification // without NotifyContinues
-	more  bool              // the batch continues
-	last  uint32            // of INITIAL_STATE_DONE: what the dump includes
+	typ   genl.Notification // The kind of change, without the flag NotifyContinues.
+	more  bool              // More notes of the same batch follow.
+	last  uint32            // In INITIAL_STATE_DONE, the number of the last event that the dump includes.
 	id    genl.CfgContext
 	minor uint32
 	msg   *genl.Message
 
-	transient, lost bool // of genl.NotificationHeader
+	transient, lost bool // These are the flags of genl.NotificationHeader.
 }
 
 func parseNote(m *genl.Message) (note, error) {
@@ -52,8 +55,8 @@ func parseNote(m *genl.Message) (note, error) {
 	}, err
 }
 
-// apply brings the model up to date. Notes about objects inside an unknown one
-// are ignored: its end was seen before.
+// apply updates the model by one note. It ignores a note whose parent object is unknown, because that parent has been
+// destroyed.
 func (m *model) apply(n note) error {
 	r := m.find(n.id.ResourceName)
 	if n.cmd == genl.CmdResourceState {
@@ -98,8 +101,8 @@ func (m *model) applyResource(r *control.Resource, n note) error {
 	return client.Get(n.msg, &r.Info, &r.Stats)
 }
 
-// slot returns the object to update: the one at i, or a new one in front unless
-// the note is about something that should be there already.
+// slot returns the element of a list that a note updates: the one at index i, or fresh, inserted in front, if i is
+// negative. It returns nil after it has deleted the element, and for a change of an unknown one.
 func slot[T any](list *[]T, i int, n note, fresh T) *T {
 	switch {
 	case n.typ == genl.NotifyDestroy:

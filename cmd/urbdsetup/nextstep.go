@@ -16,6 +16,9 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
+// This file has the advice that urbdsetup prints below DRBD's line about a refusal, and that tells the user what to do
+// next. Under the name drbdsetup it is left out.
+
 // nextSteps has, for each refusal, the cause in plain words and the next step. It is printed below
 // DRBD's line unless the daemon, which knows more, has named a command itself. RESOURCE stands for
 // the resource, and VOLUME for the volume as urbdadm takes it.
@@ -236,7 +239,7 @@ func (t *tool) namesOf(c *call) (resource, volume string) {
 		return name, name
 	}
 	resource, volume = "RESOURCE", fmt.Sprintf("minor-%d", c.minor)
-	// If the daemon does not answer, the advice is still of use with those two.
+	// If the daemon does not answer, the placeholders above stay.
 	_ = t.client.Dump(genl.NewMessage(genl.CmdGetDevices, genl.NoMinor, 0), func(m *genl.Message) error {
 		if id, err := m.Context(); err == nil && m.Minor == c.minor {
 			resource, volume = id.ResourceName, fmt.Sprintf("%s/%d", id.ResourceName, id.Volume)

@@ -72,8 +72,8 @@ func procDevice(out io.Writer, r *control.Resource, d *control.Device) {
 	}
 }
 
-// need orders peers: those that are not connected, those whose data are not good, others, and
-// last a client, which would look like a failed disk.
+// need ranks how much attention a peer needs. A disconnected peer ranks highest, then one whose data are not UpToDate.
+// A peer that is diskless on purpose ranks lowest, because it would look like a failed disk.
 func need(c *control.Connection, pd *control.PeerDevice) int {
 	switch {
 	case c.Info.State != genl.Connected:

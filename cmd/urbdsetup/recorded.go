@@ -17,10 +17,10 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// Without DRBD's module no resource exists, so drbdsetup reports "down" and its kin as done. urbd's
-// resources outlive their daemon: the block devices stay, and the next daemon brings back what the run
-// directory records. A caller who took "secondary" for done would promote another node, and one who
-// took "down" for done would delete the backing disk.
+// This file decides whether down, secondary, detach and disconnect may succeed while no daemon runs. Without DRBD's
+// module no resource exists, so drbdsetup reports them as done. But urbd's resources outlive their daemon: the block
+// devices stay, and the next daemon brings back what the run directory records. A caller who took "secondary" for done
+// would promote another node, and one who took "down" for done would delete the backing disk.
 
 // resourceRecord is what this tool reads of a record in the run directory (control/node/internal/journal).
 type resourceRecord struct {

@@ -18,7 +18,7 @@ import (
 type screen struct {
 	paint         painter
 	width, height int
-	node          string // the name of this one
+	node          string // The name of this node.
 }
 
 // lines returns what to show, no more than fit, below a title.
@@ -88,7 +88,7 @@ func (s *screen) resource(r *control.Resource, wrong []health.Finding) []string 
 	for i := range r.Connections {
 		s.connection(w, r, &r.Connections[i])
 	}
-	risk := "" // Findings often share theirs.
+	risk := "" // A risk that equals the previous finding's is not printed again.
 	for _, f := range wrong {
 		mark, said := s.paint.colour(red, "!"), []string{f.Reason, f.Risk, f.Next}
 		if f.SelfHealing {

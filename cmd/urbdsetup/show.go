@@ -74,7 +74,8 @@ func (s *shower) section(name string, parts ...optionPart) {
 	s.close()
 }
 
-// optionPart is a set of option values of one object.
+// An optionPart is one group of options of one object, with their values. cmd and id say from which reply of the daemon
+// they come.
 type optionPart struct {
 	cmd genl.Command
 	id  genl.CfgContext

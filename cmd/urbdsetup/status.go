@@ -11,6 +11,10 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
+// This file prints "urbdsetup status" in drbdsetup's text form. What urbd adds, such as the promise (its guarantee
+// against lost writes and split brain) and the reasons, is shown only on a terminal or with --verbose, because programs
+// parse this text.
+
 // status prints the state of resources, as text or as JSON.
 func status(t *tool, c *call) int {
 	if c.has("watch") {

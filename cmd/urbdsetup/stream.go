@@ -15,6 +15,11 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
+// This file follows the daemon's events, for events2 and the wait commands. A stream subscribes, loads a dump of the
+// whole state into its model (model.go), and then applies each batch of events. A batch has the changes of one resource
+// that have one cause. The events are numbered, so the stream can skip those that the dump includes, and notices a gap
+// or a new daemon.
+
 // Bounds of the receive buffer of an event stream, in bytes.
 const (
 	rcvbufDefault = 1 << 20
@@ -27,9 +32,9 @@ type stream struct {
 	client *netlink.Client
 	filter string // resource name, empty for all
 	model  model
-	seq    uint32 // of the last event that the model includes
-	daemon int    // the process that numbered it
-	batch  []note // of one resource, not yet complete
+	seq    uint32 // The number of the last event that the model includes.
+	daemon int    // The process ID of the daemon that sent that event.
+	batch  []note // The notes of a batch that is not complete yet.
 
 	early  int            // How many of the next events came before the end of the dump.
 	unread *netlink.Event // The first event of the next daemon, after errNextDaemon.
@@ -83,8 +88,8 @@ var errNextDaemon = fmt.Errorf("%w: another daemon has taken over", errLost)
 // is nil if it is gone.
 type delta struct {
 	old, next *control.Resource
-	helper    *note  // a helper was called or has returned; nothing else changed
-	renamed   string // old name
+	helper    *note  // A handler was called or has returned, and nothing else has changed.
+	renamed   string // The old name, if the resource was renamed.
 	transient bool   // more follows at once, and nobody should act on this state
 	lost      bool   // the daemon has dropped changes between old and next
 }
@@ -93,8 +98,8 @@ type delta struct {
 func (s *stream) next(timeout time.Duration) (delta, error) {
 	for {
 		e, err := s.receive(timeout)
-		// A daemon numbers its events from the start, and in a container it may have the pid of the
-		// one before it. An old number that comes after the dump is therefore the next daemon's.
+		// A daemon numbers its events from the start, and in a container it may have the pid of its predecessor. So an
+		// old number that arrives after the dump has ended comes from the next daemon.
 		stale := e.Daemon != s.daemon || int32(e.Seq-s.seq) <= 0
 		early := s.early > 0
 		if early && err == nil {
@@ -136,8 +141,8 @@ func (s *stream) receive(timeout time.Duration) (netlink.Event, error) {
 	return s.client.Receive(timeout)
 }
 
-// beginAnew prepares the stream for the events of the next daemon, after errNextDaemon. Those
-// create all that the daemon has taken over.
+// beginAnew empties the model after errNextDaemon. The next daemon's events then create every object that it has taken
+// over.
 func (s *stream) beginAnew() {
 	s.model, s.batch, s.seq, s.daemon = model{}, nil, netlink.FirstSeq-1, s.unread.Daemon
 }

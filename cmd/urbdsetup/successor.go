@@ -12,13 +12,14 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 )
 
-// This file has events2 go on with the next daemon. drbd-reactor stops services when the stream ends
-// at a bad moment, or shows a Primary that has not yet met its peers. Other readers never start it
-// again.
+// This file lets events2 go on with the next daemon, the successor, after an upgrade, a restart or a crash. The stream
+// must not end, because some readers never start it again. Nor may it show the successor's half-rebuilt state, because
+// drbd-reactor would stop its services. So events2 stays silent until the old roles, disks and quorum are back, and
+// then prints only the differences.
 
 const (
-	recoveryTimeout = 5 * time.Second       // for the next daemon's roles and quorum
-	successorPause  = 50 * time.Millisecond // no event tells that the admin port was bound
+	recoveryTimeout = 5 * time.Second       // How long the successor may take to restore roles and quorum.
+	successorPause  = 50 * time.Millisecond // The interval of polling for the successor, which no event announces.
 )
 
 // successorTimeout returns how long events2 waits for the next daemon.
@@ -43,7 +44,7 @@ func (e *events) stopWatching() {
 	e.unwatch = func() {}
 }
 
-// waitLimit is how long one event is waited for; 0 is for ever.
+// waitLimit returns the timeout for the next event, or 0 for none.
 func (e *events) waitLimit() time.Duration {
 	if e.ended.IsZero() {
 		return 0
@@ -165,7 +166,7 @@ func (e *events) awaitBack(old model) error {
 	return nil
 }
 
-// backAt tells whether all resources, roles, disks and quorum of old are there.
+// backAt reports whether m has all resources, roles, disks and quorum that old had.
 func (m *model) backAt(old model) bool {
 	for _, was := range old.resources {
 		r := m.find(was.Name)
@@ -182,8 +183,8 @@ func (m *model) backAt(old model) bool {
 	return true
 }
 
-// connectsAs tells whether all disks of old are attached, and all of its connections are there and
-// look for their peers unless they were StandAlone. backAt(old) has to hold.
+// connectsAs reports whether no disk is still attaching, and all connections of old exist again, and are StandAlone
+// only if they were before. backAt(old) has to be true.
 func (m *model) connectsAs(old model) bool {
 	for _, was := range old.resources {
 		r := m.find(was.Name)

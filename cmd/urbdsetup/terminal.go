@@ -14,7 +14,7 @@ import (
 type wrapper struct {
 	out   io.Writer
 	width int
-	col   int  // drbdsetup's count: indentation is free, and one column more
+	col   int  // The column as drbdsetup counts it, which leaves out the indentation.
 	begun bool // something stands on the line
 }
 
@@ -90,7 +90,7 @@ func (p painter) colour(code, word string) string {
 	return "\x1b[" + code + "m" + word + "\x1b[0m"
 }
 
-// here is for states of this node: bold, also while they are on their way.
+// here colours a state of this node. It is bold if it has a colour, or if passing is set.
 func (p painter) here(code, word string, passing bool) string {
 	switch {
 	case code != plain:

@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// What status and events2 have in common: values as drbdsetup writes them.
+// This file formats the values that status and events2 have in common, as drbdsetup writes them. The daemon counts in
+// sectors, and the output is mostly in KiB.
 
 func yesNo(b bool) string {
 	if b {
@@ -18,6 +19,7 @@ func yesNo(b bool) string {
 	return "no"
 }
 
+// list joins the words that are not empty with commas, and returns none if there are no such words.
 func list(none string, words ...string) string {
 	var set []string
 	for _, w := range words {
@@ -31,6 +33,7 @@ func list(none string, words ...string) string {
 	return strings.Join(set, ",")
 }
 
+// when returns word if on is true, and else "".
 func when(on bool, word string) string {
 	if on {
 		return word
@@ -115,8 +118,8 @@ func togo(s *genl.PeerDeviceStatistics) uint64 {
 	return s.OutOfSync - min(s.OutOfSync, s.ResyncFailed)
 }
 
-// behind is how many sectors a resync or verify has done. Writes during a resync can leave more
-// to do than there was at its start; then it counts as having done nothing.
+// behind returns how many sectors a resync or verify has done. That is 0 if writes during a resync have left more to do
+// than there was at its start.
 func behind(s *genl.PeerDeviceStatistics) uint64 { return s.RSTotal - min(s.RSTotal, togo(s)) }
 
 // donePercent says how far a resync or verify has come, if that is known. Without

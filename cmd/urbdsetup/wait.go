@@ -14,6 +14,10 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
+// This file has the commands wait-connect-* and wait-sync-*. They follow the daemon's events until each peer device in
+// scope, which is a volume on a peer, has reached the wanted state or its timeout. As in DRBD, the daemon says which of
+// three timeouts applies to each: the ordinary one, that for a degraded cluster, or that for an outdated peer.
+
 // waitConnect waits until the peer devices in scope replicate or resync.
 func waitConnect(t *tool, c *call) int {
 	return wait(t, c, func(r genl.Repl) bool { return r >= genl.Established })
@@ -30,12 +34,12 @@ type waiter struct {
 	t         *tool
 	c         *call
 	reached   func(genl.Repl) bool
-	limits    [3]time.Duration // by timeout type, 0 is no limit
-	afterSB   bool             // go on when a connection is StandAlone
+	limits    [3]time.Duration // The timeouts by their type. 0 means no limit.
+	afterSB   bool             // --wait-after-sb: keep waiting for a connection that is StandAlone.
 	started   time.Time
 	kinds     map[genl.CfgContext]uint32 // timeout type of each peer device
-	mentioned map[genl.CfgContext]bool   // StandAlone and waited for: said so
-	live      *terminal.Line             // how far it is
+	mentioned map[genl.CfgContext]bool   // The StandAlone connections about which a message has been printed.
+	live      *terminal.Line             // The line that shows the progress.
 
 	toldOfSmallDisk map[uint32]bool // by node id
 	told            map[string]bool // The lines of tellOnce.
@@ -67,8 +71,7 @@ func wait(t *tool, c *call, reached func(genl.Repl) bool) int {
 	return w.run()
 }
 
-// waitLimits reads the three time limits; a degraded cluster never waits longer
-// than a whole one, an outdated peer never longer than a degraded cluster.
+// waitLimits reads the three timeouts. It lowers each to the one before it, if that is shorter.
 func waitLimits(t *tool, c *call) ([3]time.Duration, error) {
 	var out [3]time.Duration
 	for i, name := range []string{"wfc-timeout", "degr-wfc-timeout", "outdated-wfc-timeout"} {
@@ -166,7 +169,7 @@ func (w *waiter) countWaiting() (open, expired int, next time.Duration) {
 	return open, expired, next
 }
 
-// progress is about the first peer device that is waited for and synchronises.
+// progress returns the text of the progress line, for the first awaited peer device that has a resync or a verify.
 func (w *waiter) progress() string {
 	r := w.model.find(w.filter)
 	for i := 0; r != nil && i < len(r.Connections); i++ {
@@ -200,7 +203,7 @@ func (w *waiter) givenUp(r *control.Resource, c *control.Connection) bool {
 	return !w.afterSB
 }
 
-// left is how long a peer device is still waited for.
+// left returns how much longer a peer device is waited for, and whether there is a limit at all.
 func (w *waiter) left(r *control.Resource, c *control.Connection, pd *control.PeerDevice) (time.Duration, bool) {
 	id := control.ConnectionID(r, c)
 	id.Volume = pd.Volume

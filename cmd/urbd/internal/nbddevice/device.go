@@ -12,6 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file keeps a /dev/nbdN connected to the socket of a volume. The process does the NBD handshake, and passes the
+// connection to the kernel, which does the I/O. When the connection ends, as at a crash of the daemon, the process
+// dials again and offers the kernel the new one.
+
 // ReconnectTimeout is how long requests wait for a server that is gone before they fail.
 const ReconnectTimeout = time.Minute
 
@@ -96,8 +100,8 @@ func (d *Device) dial(deadline time.Time) (*os.File, export, error) {
 	return f, e, err
 }
 
-// Keep reconnects the device whenever it has lost its connection, and reports each such event to say. It returns when
-// the device is disconnected, with an error if the server has stayed away.
+// Keep reconnects the device whenever it has lost its connection, and passes a message about each such event to the
+// function say. It returns when the device is disconnected, with an error if the server has stayed away.
 func (d *Device) Keep(say func(string)) error {
 	defer func() { _ = d.conn.Close() }() // The kernel has its own reference.
 	for again := 0; ; again = offers {
@@ -115,8 +119,8 @@ func (d *Device) Keep(say func(string)) error {
 	}
 }
 
-// awaitEnd returns when the connection has ended. Meanwhile it offers the connection to the kernel again, that many
-// times.
+// awaitEnd returns when the connection has ended. Meanwhile it repeats the offer of that connection to the kernel, as
+// many times as again says.
 func (d *Device) awaitEnd(again int) error {
 	fd := int(d.conn.Fd())
 	for {
