@@ -4,6 +4,8 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
+// This file checks the netlink requests that concern one volume, and hands them to the backend.
+
 // Largest minor and volume number.
 const (
 	maxMinor  = 1<<20 - 1
@@ -125,7 +127,9 @@ func (q *request) detach() Result {
 	if r := q.get(genl.DetachOptions, &p); !r.Succeeded() {
 		return r
 	}
-	ctx, cancel := whileAlive(q.ctx, q.pid) // The disk may hang. The detach then completes later, and keeps no other command waiting.
+	// A hung disk can block a detach for long. The wait therefore ends when the tool that has asked is killed, so that
+	// other commands can run. The detach itself completes when the disk answers.
+	ctx, cancel := whileAlive(q.ctx, q.pid)
 	defer cancel()
 	return q.backend.Detach(ctx, q.dev.Minor, p)
 }
@@ -133,7 +137,7 @@ func (q *request) detach() Result {
 func (q *request) resize() Result {
 	var p genl.ResizeParms // It gets no defaults, so that al-stripes changes only if the request names it.
 	if _, err := q.m.Get(&p); err != nil {
-		return q.decoded(err)
+		return q.decoded(err) // The request could not be decoded.
 	}
 	if q.dev.Disk == nil {
 		return Code(genl.ErrNoDisk)

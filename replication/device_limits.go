@@ -8,12 +8,12 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file computes the queue limits of the block device that applications see, as
-// drbd_reconsider_queue_parameters does.
+// This file computes the queue limits of the block device that applications see, as drbd_reconsider_queue_parameters
+// does. The limits of a ublk device are fixed when it is created, so a device in use cannot adapt to a peer that joins
+// later.
 
-// shownLimits returns the limits of the block device, which our disk and all peers must be able to meet. For a peer
-// that we have never heard from, it assumes the least that a peer of protocol level 100 supports, because the limits of
-// a device in use cannot change when that peer joins.
+// shownLimits returns the limits of the block device, which our disk and all peers must be able to meet. A peer that
+// has never reported its limits affects only the size of discards (shownRanges).
 func (d *Device) shownLimits() QueueLimits {
 	l := d.limits
 	attached := d.disk >= state.Negotiating
@@ -40,23 +40,27 @@ func (d *Device) blockInUse() uint32 {
 	if d.c.role == state.Primary && (d.size != 0 || d.disk >= state.Negotiating) {
 		return max(d.block, d.shownLimits().LogicalBlock, unit.SectorSize)
 	}
+	// A new engine is taking over from a Primary's engine that has died, and applications still use the old device.
 	if d.c.resuming {
 		return d.block
 	}
 	return 0
 }
 
-// largestZeroes is the size of the largest write of zeroes that a block device announces, in bytes. The kernel submits
-// the parts of a larger range together, so they do not wait for each other.
+// largestZeroes is the size of the largest write of zeroes that a block device announces, in bytes. The low limit costs
+// little, because the kernel splits a larger range and submits all its parts at once.
 const largestZeroes = wire.MaxBioSize
 
-// shownRanges sets the limits for discards and writes of zeroes.
+// shownRanges sets the limits for discards and writes of zeroes. For a peer that has never been connected, it assumes
+// the largest discard of protocol level 100, the oldest that is supported.
 func (d *Device) shownRanges(l *QueueLimits, attached bool) {
 	discard := uint32(wire.MaxTrimSize)
 	if attached {
 		discard = minBytes(discard, l.MaxDiscard)
 	}
-	early := d.c.cfg.AskAccess && !d.c.inUse() // A Secondary's block device can still be made again if a peer supports less.
+	// With AskAccess a Secondary has a block device too. While that is not in use, it can still be created again with
+	// lower limits, so nothing has to be assumed of unknown peers yet.
+	early := d.c.cfg.AskAccess && !d.c.inUse()
 	for _, n := range d.c.connections() {
 		if n != nil && (n.levelIsKnown() || !early) {
 			discard = min(discard, n.maxDiscard())
@@ -94,8 +98,9 @@ func (n *Connection) largestRequest(op Op) uint32 {
 	return wire.MaxBioSize
 }
 
-// takes reports whether a request can be sent to the peer in one packet, and if not, why. A large range is cut for the
-// peers that are known when it is admitted, and this peer may have joined since.
+// takes reports whether a request can be sent to the peer in one packet, and if not, why. A large discard or write of
+// zeroes is split when it starts, to fit the peers that are known then. This peer may have joined since, with a lower
+// limit.
 func (n *Connection) takes(r *Request) (why string, ok bool) {
 	limit := n.largestRequest(r.op)
 	if r.bytes <= limit {

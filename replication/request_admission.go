@@ -11,7 +11,12 @@ import (
 )
 
 // This file is the admission control of a volume: the queue in which new requests wait, and the rules for when they may
-// start.
+// start. onRequest tries to admit each request at once, and admitWaiting tries again when something has changed.
+//
+// A tag is ublk's number for a request in flight. A large range is a discard or a write of zeroes that exceeds the
+// largest write. Large ranges run in turns with pauses between them, so that they do not starve other requests
+// (request_range.go). A write has lost a conflict if another Primary has refused it because of a concurrent write to
+// the same blocks. It then returns to the queue, and is retried.
 
 // onRequest handles a new request from ublk. Mirrors __drbd_make_request.
 func (c *Core) onRequest(ev *Event) {
@@ -20,7 +25,7 @@ func (c *Core) onRequest(ev *Event) {
 		panic("replication: a request for a volume that does not exist")
 	}
 	if c.reqs.left() == 0 {
-		panic("replication: more requests than tags") // admit keeps one request free for each tag.
+		panic("replication: more requests than tags") // admit holds writes back so that the pool has a Request for each tag.
 	}
 	mustFit(ev)
 	r := c.reqs.take()
@@ -32,8 +37,9 @@ func (c *Core) onRequest(ev *Event) {
 	}
 	d.ublkRequests++
 	if !r.needsTurn() {
-		d.turns.otherCameAt = c.now
+		d.turns.otherCameAt = c.now // The turns of large ranges take note of other traffic.
 	}
+	// Writes and flushes stay in order, so they queue behind any request that waits.
 	if r.op != OpRead && !d.admission.empty() {
 		d.admission.push(c, r)
 		c.mayProceed = c.mayProceed || d.turns.holdsRanges()
@@ -57,7 +63,7 @@ func mustFit(ev *Event) {
 	}
 }
 
-// countRequest adds a request to the volume's statistics.
+// countRequest adds a request to the volume's statistics. d.used counts only the I/O of this node's applications.
 func (d *Device) countRequest(r *Request) {
 	if n := uint64(r.sectors()); r.op == OpRead {
 		d.read, d.used = d.read+n, d.used+n
@@ -66,59 +72,68 @@ func (d *Device) countRequest(r *Request) {
 	}
 }
 
-// admit starts a request, or fails it, and returns true. It returns false if the request has to wait, for
-// example because I/O is suspended, a write to the same range is in flight, the activity log has no room for
-// its extents, or the transfer log is full. Mirrors drbd_request_prepare and inc_ap_bio.
+// admit starts a request, or fails it, and returns true. It returns false if the request has to wait. Mirrors
+// drbd_request_prepare and inc_ap_bio.
 func (d *Device) admit(r *Request) bool {
 	c := d.c
 	if r.lostConflict && r.bufferIsQueued() {
-		return false
+		return false // The packet of the refused attempt still waits to be sent, and uses the tag's buffer.
 	}
+	// After "secondary --force" requests fail, and during a demotion they wait. A write that has lost a conflict is
+	// exempt during a demotion, because the disks differ until it has been retried.
 	failIO, demoting := c.failIO && !r.mustEndFirst(), c.demoting && !r.mustEndFirst()
+	// Requests also wait while a restarted engine has not become Primary again, I/O is suspended, the disk is about to
+	// change, the peers have not said whether they have our data, or an attach is being negotiated. Writes and flushes
+	// also wait while a new generation is being begun.
 	if !failIO && (c.resuming || c.suspended() || demoting || d.frozen > 0 || d.cluster.awaitsFollowers || d.disk == state.Negotiating || d.gens.HoldsWrites() && r.op != OpRead) {
 		return false
 	}
 	if c.role != state.Primary || failIO || r.failsForQuorum() || r.end() > d.size {
-		if c.role != state.Primary && c.cfg.AskAccess && !c.failIO && r.end() <= d.size {
+		if c.role != state.Primary && c.cfg.AskAccess && !c.failIO && r.end() <= d.size { // The shell may serve it, as by auto-promote.
 			return d.admitOnSecondary(r)
 		}
 		r.errno = errIO
 		c.finish(r)
 		return true
 	}
-	if d.isAside() {
+	if d.isAside() { // This volume has no quorum, while the resource's other volumes go on.
 		return d.admitAside(r)
 	}
-	if d.recorded() && d.consultRecord(r) {
+	if d.recorded() && d.consultRecord(r) { // It waits for the cluster's record, or a read for its lease.
 		return false
 	}
 	if r.isWrite() {
 		if r.needsTurn() && !d.takeTurn(r) {
 			return false
 		}
-		if c.reqs.left() < len(c.vols)*int(c.cfg.Depth) {
+		if c.reqs.left() < len(c.vols)*int(c.cfg.Depth) { // The transfer log holds too many Requests of the pool.
 			c.endEpochForRoom()
 			return false
 		}
+		// Under "al-updates no" the superblock must first ask for a full resync after a crash. No write may overlap
+		// another.
 		if d.awaitsLogFlags() || !d.roomForWrite(r) {
 			return false
 		}
+		// If a verify has found a difference here, the superblock must first stop protecting the range from resyncs.
 		if d.store.Findings().IsWatching() && !d.endFindingsForWrite(r.sector, r.end()) {
 			return false
 		}
 		r.iv = d.active.Add(r.sector, r.end(), interval.Write, r.idx)
 		r.active = true
 		if d.needsAL() {
-			return d.beginAL(r)
+			return d.beginAL(r) // The write may still have to wait for room in the activity log.
 		}
 	}
 	c.submit(r)
 	return true
 }
 
-// roomForWrite reports whether a write overlaps nothing that is in progress. Two concurrent writes to one
-// range could leave the replicas different, and a resync of the range could overwrite the new data with old
-// ones. A write of another Primary counts as in progress while it may still be on its way to a third node.
+// roomForWrite reports whether a write overlaps nothing that is in progress. Two concurrent writes to one range could
+// leave the replicas different, and a resync of the range could overwrite the new data with old ones.
+//
+// Another Primary's write stays in progress after our disk has it, until that Primary has said which nodes have it. Our
+// write could otherwise reach a third node first. A write that has lost a conflict also waits for the winning write.
 func (d *Device) roomForWrite(r *Request) bool {
 	if d.cluster.pendingPeerAcks > 0 && d.hasPendingWrite(r.sector, r.end(), nil) {
 		return false
@@ -126,12 +141,12 @@ func (d *Device) roomForWrite(r *Request) bool {
 	return !r.awaitsWinner() && !d.active.Overlaps(r.sector, r.end(), interval.Any)
 }
 
-// admitWaiting admits the waiting requests in the order of their arrival. Once one of them has to wait, the
-// writes and flushes behind it wait too, unless it is a range that waits for its turn. Reads may pass.
+// admitWaiting admits the waiting requests in the order of their arrival. Once one of them has to wait, the writes and
+// flushes behind it wait too, while reads may pass. A large range that waits for its turn blocks nothing.
 func (d *Device) admitWaiting() {
 	blocked := false
 	d.admission.filter(d.c, func(r *Request) bool {
-		if r.tag == compare.Tag {
+		if r.tag == compare.Tag { // This is the write of a repair, which must never be retried.
 			return !d.c.refuseRepeat(r)
 		}
 		if blocked && r.op != OpRead && !r.mustEndFirst() {

@@ -16,11 +16,16 @@ import (
 // Each change is recorded twice. The trace, which goes into the log, has the states on which the core acts. The view
 // has them as DRBD would show them in status and events2, and consists of one object for the resource and for each
 // volume, connection and peer device.
+//
+// A pair is two nodes that decide as DRBD 8.4 does. A cluster is a resource with more nodes, with quorum or with disks
+// of day 0, and has further rules that run after each change.
 
-// request makes a state change, and never refuses one: the caller has already checked that the change is allowed. edit
-// changes a copy of the states. request then corrects that copy to a legal combination, installs it, records what has
-// changed, and starts what follows from the change. The correction, Sanitize84, is named after its origin in DRBD 8.4,
-// and applies in both dialects and in clusters.
+// request makes a state change. It is named after DRBD's state requests, and has nothing to do with the I/O of type
+// Request. It never refuses, because the caller has already checked that the change is allowed.
+//
+// The function edit changes a copy of the states. request then corrects that copy to a legal combination, installs it,
+// records what has changed, and starts what follows from the change. The correction, Sanitize84, is named after its
+// origin in DRBD 8.4, but applies to DRBD 9's protocol and to clusters too.
 //
 // Mirrors begin_state_change ... sanitize_state ... after_state_ch.
 func (c *Core) request(why string, edit func(*resource.State)) {
@@ -47,8 +52,8 @@ func (c *Core) requestFor(cause state.Cause, why string, edit func(*resource.Sta
 	c.new.CopyTo(&ch.is)
 	c.changes = append(c.changes, ch)
 	c.followUp()
-	c.markRulesDue()
-	c.mayProceed = true
+	c.markRulesDue()    // A cluster's rules have to see the new states.
+	c.mayProceed = true // Waiting requests are tried again.
 }
 
 // followUp runs the consequences of the changes in their order. If a consequence makes another change, the
@@ -80,13 +85,16 @@ func (c *Core) state(s *resource.State) {
 		}
 	}
 	for _, d := range c.vols {
-		// Alone and PeerAlone are the states that an attach ends in if no peer is left to compare the disks.
+		// An attach negotiates with the peers which disk has the newer data. If all peers are lost meanwhile, our disk
+		// gets the state Alone, and theirs get PeerAlone.
 		v := resource.Volume{Disk: d.disk, Alone: d.negotiated, PeerAlone: d.negPeer, Leaving: d.leaving, Removing: d.removing, LeftOver: d.isLeftOver()}
 		if d.gens.Exposed() != d.gens.Current() {
 			v.Alone = state.Failed // The disk lacks the generation that applications see, so it is refused if the peer is lost.
 		}
 		for i, p := range d.peerDevices() {
 			if p != nil {
+				// Heard says that the peer has announced its generations. OwesSizes says that it has yet to answer our
+				// resize, and Resizes that we have yet to answer its resize.
 				_, heard := d.gens.Heard(int(p.conn.peer))
 				v.Peers[i] = resource.PeerDevice{Repl: p.repl, Disk: p.disk, Pause: p.pause, Known: true, Dirty: p.weight() > 0,
 					Leaving: p.leaving, Heard: heard, OwesSizes: p.owesSizes, Resizes: p.asked.is}
@@ -162,9 +170,11 @@ func (c *Core) trace(cause state.Cause, why string) {
 }
 
 // noteStates records the states as administrators see them, if Config.Report asks for that. It reads all of them, so it
-// also finds changes that request does not make, such as those of quorum. A change within Step is attributed to that
-// step's event. A change within Ready follows from all events of the batch, and is attributed to the last one that
-// changed something.
+// also finds changes that request does not make, such as those of quorum.
+//
+// The history notes which event has caused each change. The core's caller passes events to Step one by one, and then
+// calls Ready once to collect the effects. A change during Step belongs to that step's event (Note). A change during
+// Ready has no single cause, and is attributed to the last event that changed something (Settle).
 func (c *Core) noteStates() {
 	if !c.cfg.Report {
 		return
@@ -227,7 +237,7 @@ func (n *Connection) shownState() state.Conn {
 	switch {
 	case n.isJoining():
 		return state.Connecting // The cluster may still refuse the connection.
-	case !isClosed || !n.usesTransactions():
+	case !isClosed || !n.usesTransactions(): // Only DRBD 9's protocol connects by a two-phase commit.
 		return n.state
 	case !n.link.joined:
 		return state.Connecting // The handshake had not ended, so administrators have not seen a connection that could be lost.
@@ -236,9 +246,9 @@ func (n *Connection) shownState() state.Conn {
 }
 
 // object returns the states of the peer device as administrators see them. They differ from the core's states in four
-// cases. A resync that waits for its turn is shown as paused. A resync from us is shown as running until its end is
-// stored. A disk that a peer of a pair detaches is shown as Detaching, although the wire says Failed. And an absent
-// peer that has heard of our promotion through other nodes is shown as Outdated.
+// cases. A resync that waits for another one is shown as paused. A resync whose source is this node is shown as running
+// until the meta data say that it has ended. In a pair, a peer that detaches its disk reports Failed, which is shown as
+// Detaching. And an absent peer that has heard of our promotion through other nodes is shown as Outdated.
 func (p *PeerDevice) object() history.Object {
 	c, repl, disk := p.dev.c, p.replOrWaitingResync(), p.disk
 	switch {
@@ -249,6 +259,7 @@ func (p *PeerDevice) object() history.Object {
 	case p.outdatedFarAway():
 		disk = state.Outdated
 	}
+	// As in DRBD, a peer is stable if no other node writes to it: it is Primary itself, or no Primary reaches it.
 	stable := p.established() && (p.conn.role == state.Primary || c.role != state.Primary && (!c.isCluster() || p.peerReport().Writers == 0))
 	o := history.Object{Vol: int32(p.dev.vol), Peer: int8(p.conn.peer)}
 	o.Is[history.Repl], o.Is[history.Disk], o.Is[history.Pause] = uint8(repl), uint8(disk), uint8(p.pause)

@@ -13,8 +13,10 @@ import (
 )
 
 // reportCrashes makes the Go runtime write a report into the run directory if the runtime ends this process, after an
-// unhandled panic, a fault or a fatal error. It reports whether the previous daemon left such a report. A daemon that
-// left none was killed from outside or ended as planned, so no request is suspected of having crashed it.
+// unhandled panic, a fault or a fatal error. It reports whether the previous daemon left such a report.
+//
+// After a crash, the requests that were in flight are suspected of having caused it (engine.RequestJournal). A daemon
+// that left no report was killed from outside or ended as planned, so its requests are not suspected.
 func reportCrashes(runDir string, log zerolog.Logger) (crashed bool) {
 	path := filepath.Join(runDir, "crash")
 	if text := beginningOf(path); len(text) > 0 {
@@ -36,6 +38,7 @@ func reportCrashes(runDir string, log zerolog.Logger) (crashed bool) {
 	return crashed
 }
 
+// crashFile opens the report with the checks of package stored. Next is the advice in the error for a refused file.
 var crashFile = stored.Kind{Next: "Remove it"}
 
 // beginningOf returns the first bytes of a report, which may be very long.

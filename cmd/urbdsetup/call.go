@@ -20,8 +20,8 @@ import (
 )
 
 // This file parses the arguments and options of one command into a call. command.go says what each command takes. An
-// option becomes a field of the netlink request, with the number that DRBD gives it, while a flag only steers this
-// tool. change.go turns the call into a message.
+// option becomes a field of the netlink request, with the number that DRBD gives it. A flag only steers this tool,
+// except for the two that call.flag turns into fields. change.go turns the call into a message.
 
 // errHelp asks for the usage of the command.
 var errHelp = errors.New("help")
@@ -83,7 +83,8 @@ func (c *command) adviceOnExcess(word string) string {
 	return "Leave them out. A value of an option follows its '=', as in --name=value."
 }
 
-// compat8 reports whether the call is new-resource without a node id, as in DRBD 8.
+// compat8 reports whether the call is new-resource without a node id, as in DRBD 8. If so, it also adds the fields
+// node_id (4) with the value 0, and drbd8_compat_mode (15).
 func (c *call) compat8() bool {
 	if c.name != "new-resource" || len(c.args) != 1 {
 		return false
@@ -121,7 +122,7 @@ func (c *call) split(args []string) error {
 
 func isNumber(s string) bool { _, err := strconv.Atoi(s); return err == nil }
 
-// The option secretNotice replaces --shared-secret, and takes the secret from the variable secretName. urbdadm uses it,
+// --secret-from-environment replaces --shared-secret, and takes the secret from URBD_SHARED_SECRET. urbdadm uses it,
 // because every user can read a command line.
 const (
 	secretNotice = "secret-from-environment"
@@ -244,6 +245,7 @@ func (f flag) check(value string) error {
 
 // argument parses the text of the argument that the command's table calls name.
 func (c *call) argument(name, text string) (err error) {
+	// A command without a request of its own changes nothing, and only asks.
 	if isQuestionAboutAll := c.all && c.request == 0; text == "" && !isQuestionAboutAll {
 		return refusal.Because("Missing argument '%s'", name).Then("A name or a number cannot be empty. Give the arguments %s.", c.argumentText())
 	}

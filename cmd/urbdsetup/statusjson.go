@@ -12,7 +12,8 @@ import (
 )
 
 // statusJSON writes the JSON by hand, so that it equals drbdsetup's byte for byte. The order of keys, "} ]" on one
-// line, and a blank behind connection-state are part of the format.
+// line, and a trailing space on the line of connection-state are part of the format. Keys that only urbd has are
+// written only when they have a value.
 func statusJSON(w io.Writer, tree []control.Resource) {
 	fmt.Fprintln(w, "[")
 	for i := range tree {
@@ -51,7 +52,8 @@ func jsonValue(v any) string {
 	return fmt.Sprint(v)
 }
 
-// jsonString is quote for JSON, which allows neither control characters nor bytes that are not UTF-8.
+// jsonString returns s as a JSON string. Beyond what the function quote does, it escapes control characters, and
+// replaces bytes that are not UTF-8.
 func jsonString(s string) string {
 	var b strings.Builder
 	for _, r := range quote(s) { // yields U+FFFD for such a byte
@@ -64,7 +66,8 @@ func jsonString(s string) string {
 	return b.String()
 }
 
-// quote escapes what JSON and the configuration language agree on.
+// quote puts s in double quotes, and escapes backslashes and quotes. JSON and the configuration language both need
+// that.
 func quote(s string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(s) + `"`
 }
@@ -101,10 +104,10 @@ func jsonDevice(w io.Writer, d *control.Device) {
 	if s.Socket != "" {
 		fields(w, 6, true, "socket", s.Socket)
 	}
-	if s.Guarantee != "" {
+	if s.Guarantee != "" { // It names the guarantees that the volume has: "urbd", "drbd" or "none".
 		fields(w, 6, true, "promise", s.Guarantee)
 	}
-	if s.NoRecord != "" {
+	if s.NoRecord != "" { // It says why the volume has only DRBD's guarantees.
 		fields(w, 6, true, "promise-why", s.NoRecord)
 	}
 	if s.RefusedWrites > 0 {
@@ -168,7 +171,7 @@ func jsonPeerDevice(w io.Writer, d *control.Device, pd *control.PeerDevice) {
 	if s.Found != 0 {
 		fields(w, 10, true, "found-by-verify", s.Found/2)
 	}
-	if s.StillCounts {
+	if s.StillCounts { // The absent peer's disk is shown as Outdated, but still counts as a missing vote.
 		fields(w, 10, true, "still-counts-for-quorum", true)
 	}
 	fields(w, 10, details || resyncWithoutDetails(pd),
@@ -209,5 +212,6 @@ func jsonSyncDetails(w io.Writer, s *genl.PeerDeviceStatistics) {
 		"db0/dt0 [MiB/s]", mibPerSecond(s.RSDb0Sectors, s.RSDt0Ms),
 		"db1/dt1 [MiB/s]", mibPerSecond(s.RSDb1Sectors, s.RSDt1Ms))
 	fmt.Fprintf(w, "          \"estimated-seconds-to-finish\": %.0f,\n", seconds)
+	// behind returns the sectors that are done.
 	fields(w, 10, true, "db/dt [MiB/s]", mibPerSecond(behind(s), s.RSDtStartMs-s.RSPausedMs))
 }

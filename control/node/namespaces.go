@@ -15,8 +15,9 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// As in DRBD, the sockets of a path are made in the network namespace of the tool that has added the
-// path. A local address belongs to one resource, so the node keeps the namespaces by that address.
+// This file tracks the network namespaces of the paths. As in DRBD, the sockets of a path are made in the namespace of
+// the tool that has added the path. A local address belongs to one resource, so the node keeps the namespaces by that
+// address. A namespace is abandoned when it has no process and no name any more, and its paths are then removed.
 
 // noteNamespace gives a new path of a connection the network namespace of the request that ctx belongs to.
 func (n *Node) noteNamespace(ctx context.Context, others []control.Path, local netip.AddrPort) error {
@@ -47,7 +48,9 @@ func senderNamespace(ctx context.Context) (netns.ID, error) {
 	if err != nil {
 		return netns.ID{}, err
 	}
-	leave, err := id.Enter() // A namespace that cannot be found again would never connect.
+	// The daemon has to enter the namespace for each socket. If it cannot, the path would never connect, so it tries
+	// now.
+	leave, err := id.Enter()
 	if err != nil {
 		return netns.ID{}, errors.Join(err, errors.New("run the daemon in the machine's pid namespace (hostPID)"))
 	}
@@ -69,8 +72,8 @@ func (n *Node) watchNamespaces() {
 		suspects := map[netns.ID]bool{}
 		for all := n.namespaces.IDs(); len(all) > 0; all = n.namespaces.IDs() {
 			for _, id := range all {
-				// The search through /proc may miss a process that replaces another one meanwhile. So a namespace
-				// is left only when two checks in a row have found it abandoned.
+				// The search through /proc may miss a process that replaces another one meanwhile. So the paths are
+				// removed only when two checks in a row have found the namespace abandoned.
 				abandoned := id.IsAbandoned()
 				if abandoned && suspects[id] {
 					n.leaveNamespace(id)
@@ -92,7 +95,7 @@ func (n *Node) watchNamespaces() {
 // fails, the next check of watchNamespaces tries it again.
 func (n *Node) leaveNamespace(id netns.ID) {
 	inIt := func(p control.Path) bool { return n.namespaces.Of(p.MyAddr.AddrPort) == id }
-	left := true
+	left := true // It stays true if all resources have removed their paths.
 	for _, r := range n.resourceList() {
 		left = n.change(r.lifetime, r.name(), func(r *resource) control.Result { return r.removePaths(inIt) }).Succeeded() && left
 	}
@@ -122,10 +125,10 @@ func (r *resource) removePaths(ended func(control.Path) bool) control.Result {
 			}
 		}
 		r.mu.Lock()
-		c.paths, c.wanted = rest, c.wanted && len(rest) > 0
+		c.paths, c.wanted = rest, c.wanted && len(rest) > 0 // A connection without paths is not dialled any more.
 		r.redial()
 		r.mu.Unlock()
-		r.keepPorts()
+		r.keepPorts() // It frees the ports of the removed paths.
 		if res := r.commitChange(); !res.Succeeded() {
 			return res
 		}

@@ -10,6 +10,11 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
+// This file reacts to transitions, the changes of state in a resource. The core, which is the replication state
+// machine, lists them. The engine, which runs the core and does its I/O, passes them to a goroutine of its own, the
+// tracer, so that logging never delays I/O. The meaning of From, To and Conn depends on the kind: see
+// replication.StateKind.
+
 // onTransitions logs the changes of state that an engine reports, starts the work that follows from them,
 // and has them published. The engine's tracer goroutine calls it.
 func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
@@ -21,10 +26,10 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 			continue
 		}
 		r.logTransition(t)
-		r.wakeRepairer(t)
-		r.notifyManagers(t)
+		r.wakeRepairer(t)   // A new bad sector, or a change of roles or disks, may allow a repair.
+		r.notifyManagers(t) // These are the goroutines that manage scrubs and restores.
 		if t.Kind == replication.StSyncDone {
-			r.rescued.EndResync()
+			r.rescued.EndResync() // It ends the set of blocks that this resync has saved before overwriting them.
 		}
 		if t.Kind == replication.StConn {
 			r.noteConnection(t)
@@ -35,12 +40,15 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 		if t.Kind == replication.StDisk && state.Disk(t.To) == state.Diskless {
 			r.closeDetachedBackingLater(uint32(t.Vol))
 		}
-		if t.Kind == replication.StDisk && state.Disk(t.From) == state.Diskless { // Whoever attaches a disk has seen to its errors.
+		// An attach is taken to mean that the disk's earlier errors were dealt with, so health stops reporting them.
+		if t.Kind == replication.StDisk && state.Disk(t.From) == state.Diskless {
 			r.n.cfg.Logbook.Forget(r.name(), logbook.DiskError)
 		}
 		if t.Kind == replication.StRepl {
 			r.noteVerify(t, list)
 		}
+		// Another node has replaced this suspended Primary. Conn is -1 if the cluster's record says so, and not a
+		// peer's handshake.
 		if t.Kind == replication.StOutrun {
 			r.spawn(func() { r.demoteOutdatedPrimary(t.Conn < 0) })
 		}
@@ -49,7 +57,7 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 		}
 	}
 	r.reconcileSoon()
-	r.hint()
+	r.hint() // It wakes the promoter, which moves the resource's service.
 	r.n.publisher.changed(r.name())
 }
 
@@ -101,6 +109,8 @@ func levelOf(t replication.Transition) zerolog.Level {
 	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Cause != state.CauseDisconnect),
 		t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed:
 		return zerolog.WarnLevel
+	// For StBadSector, From is 0 for a new bad sector, and 1 for one that can be read again. For StRecord, the warning
+	// says that the volume is without urbd's guarantees.
 	case t.Kind == replication.StVoteLost, t.Kind == replication.StDiskHangs, t.Kind == replication.StNoVerify, t.Kind == replication.StBadSector && t.From == 0,
 		t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord:
 		return zerolog.WarnLevel
@@ -108,7 +118,8 @@ func levelOf(t replication.Transition) zerolog.Level {
 	return zerolog.InfoLevel
 }
 
-// markOf says what it means for health if a change is logged as a warning or an error.
+// markOf returns how "urbdadm health" treats the warning or error about a transition. Shown adds nothing to its report,
+// because health sees that problem in the resource's state. Note lists the line, without changing the health level.
 func markOf(kind replication.StateKind) logbook.Mark {
 	switch kind {
 	case replication.StConn, replication.StDisk, replication.StRecord, replication.StVoteLost, replication.StWritesLost:
@@ -117,8 +128,8 @@ func markOf(kind replication.StateKind) logbook.Mark {
 	return logbook.Note
 }
 
-// nodeOf returns the node-id of the connection that has this index in the core, according to the last
-// status.
+// nodeOf translates the core's index of a connection into the peer's node-id. It uses the last status that the engine
+// has reported.
 func (r *resource) nodeOf(conn int) (node uint8, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -6,9 +6,11 @@ import (
 )
 
 // This file reduces the findings of "urbdadm health" to their root causes. Every check reports all that it sees, and
-// names the findings that would explain its own. A finding that another one explains is dropped, and only raises the
-// level and adds to the risk of its cause. For example, a lack of quorum is folded into the finding about the peers
-// that are not connected.
+// names the findings that would explain its own. A finding that has such a cause is not shown by itself, but is folded
+// into the cause. For example, a lack of quorum is folded into the finding about the peers that are not connected.
+//
+// A finding has two texts on what is at stake. Risk is shown with the finding itself, and effect is added to the Risk
+// of its cause when the finding is folded.
 
 // A cause is a predicate that matches the findings which would explain another finding.
 type cause func(*Finding) bool
@@ -82,8 +84,8 @@ func onlyCauses(all []Finding) (causes []Finding) {
 	return causes
 }
 
-// absorb merges the consequences of a cause into it, and raises its level to the worst of theirs. A cause that is
-// already critical does not get their effects added to its risk.
+// absorb merges the consequences of a cause into it, and raises its level to the worst of theirs. Their effect texts go
+// before the cause's Risk, unless the cause was critical by itself, because its Risk then says enough.
 func (f *Finding) absorb(consequences []Finding) {
 	saysEnough := f.Level == Critical
 	var effects, lastResorts []string

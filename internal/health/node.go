@@ -17,7 +17,8 @@ type NodeReport struct {
 	Resources []Report  `json:"resources"`
 	// Notes are about the node, and do not change its level.
 	Notes []string `json:"notes,omitempty"`
-	// Settings are those that other nodes must have too, by resource and name. They are there only if they were asked for.
+	// Settings are the values that have to be equal on all nodes, indexed by resource and then by the setting's name.
+	// They are filled in only on request.
 	Settings map[string]map[string]string `json:"settings,omitempty"`
 }
 

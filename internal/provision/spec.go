@@ -16,6 +16,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
+// This file parses and checks the command lines of "urbdadm init" and "urbdadm apply" into a Spec.
+
 // Spec is the resource that the command line asks for.
 type Spec struct {
 	Resource string
@@ -23,14 +25,14 @@ type Spec struct {
 	Port     int // 0: the first that is free on all nodes
 	Minor    int // -1: the first that is free on all nodes
 
-	Options []config.Setting // For init. They win over its own, and over those of a backup.
+	Options []config.Setting // For init: they override init's defaults, and the options that a backup has stored.
 
 	NoChecksums   bool // New disks get no checksums.
 	KeepsNewSpace bool // For apply: the space by which the volume grows is not zeroed.
 
-	Witness *WitnessSpec // It is nil without --witness. apply then keeps the witness that there is.
+	Witness *WitnessSpec // It is nil without --witness, and apply then keeps the present witness.
 
-	Overwritten []string // For apply without Nodes: the hosts of the file whose new disks may hold data.
+	Overwritten []string // For apply without Nodes: the configured hosts on whose new disks data may be destroyed.
 
 	From         *BackupSource // It is nil unless the resource starts from a backup.
 	ExtraVolumes []*Spec       // With From, one for each volume after the first. Each has the nodes that have disks.
@@ -87,7 +89,8 @@ func parseNodes(args []string) (*Spec, error) {
 	return s, nil
 }
 
-// ParseSpecFromBackup is ParseSpec for a backup, which may have several volumes. Each node with a disk is named once for each.
+// ParseSpecFromBackup is ParseSpec for a backup, which may have several volumes. A node with disks is named once for
+// each volume, in the order of the volumes.
 func ParseSpecFromBackup(args []string, from *BackupSource) (*Spec, error) {
 	if len(args) < 2 {
 		return nil, errors.New("name the resource and its nodes, as in 'init demo alpha:/dev/sdb --from /var/backups/demo'")
@@ -118,6 +121,7 @@ func ParseSpecFromBackup(args []string, from *BackupSource) (*Spec, error) {
 		if err != nil {
 			return nil, err
 		}
+		// The second test finds an argument that was given twice, which would put two volumes on one disk.
 		if further.Disks() != s.Disks() || len(slices.Compact(slices.Sorted(slices.Values(args)))) < len(args) {
 			return nil, errors.New("each volume needs a disk of its own on each node that has disks: name them as in alpha:/dev/sdb alpha:/dev/sdc")
 		}
@@ -284,8 +288,8 @@ func (s *Spec) SetOption(arg string) error {
 // BackupSource is the backup from which "init --from" creates a resource.
 type BackupSource struct {
 	Location backup.Destination
-	Backup   string // If it is empty, the backup is that of an unfinished run, or else the newest.
-	DataOnly bool   // The backup's configuration, service and schedule are ignored.
+	Backup   string // If it is empty, init takes the backup of an unfinished init, or else the newest.
+	DataOnly bool   // The configuration, the failover service and the schedule in the backup are ignored.
 	Progress func(step string, done, total int64)
 }
 

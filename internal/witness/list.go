@@ -13,15 +13,16 @@ import (
 	"github.com/urbd/urbd/internal/witness/link"
 )
 
-// This file is "urbd witness list".
+// This file is "urbd witness list". A site is a tenant of the witness: the servers that share one token. A site chooses
+// the names of its resources, so they need not be unique, and are not trusted.
 
 const listTimeout = 5 * time.Second
 
-// A listed is one resource of a site.
+// listed is a row of the list: one resource of a site.
 type listed struct {
 	registration
 	number link.Number
-	name   string // It is safe to print. A site has chosen the name, and the terminal is the operator's.
+	name   string // The name is escaped, so that a site cannot send control characters to the operator's terminal.
 }
 
 func (c *Command) list() error {
@@ -29,7 +30,7 @@ func (c *Command) list() error {
 	if err != nil {
 		return err
 	}
-	running, _ := c.folder.askWitness(adminRequest{}, listTimeout) // The list does without a witness that runs.
+	running, _ := c.folder.askWitness(adminRequest{}, listTimeout) // The list also works while the witness is stopped.
 	var notes strings.Builder
 	table := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SITE\tRESOURCE\tID\tSERVERS\tVOLUMES")
@@ -70,8 +71,8 @@ func (f Folder) resourcesOf(site link.Number) (all []listed, _ error) {
 	return all, err
 }
 
-// tellApart returns a line on a resource that shares its name with another one, as a lost one does with its successor.
-// connected is nil if the witness does not run.
+// tellApart returns a line that distinguishes a resource from others of the same name. Names repeat when a resource was
+// lost and then created again. connected is nil if the witness does not run.
 func (c *Command) tellApart(s siteEntry, r listed, connected map[string]int) string {
 	text := fmt.Sprintf("In %s, the %s with the ID %v", s.Name, r.name, r.number)
 	date := "an unknown date"

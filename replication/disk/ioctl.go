@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Some system calls block and have no form in io_uring. A goroutine makes them, and wakes the
-// ring through an eventfd.
+// This file runs the blocking system calls that io_uring does not offer. A goroutine makes the call, and wakes the ring
+// through an eventfd. To its lane, the slot that tracks one part of a disk operation while the kernel has it, the call
+// then looks like any other request of the ring.
 
 // blockingCall is a system call that a goroutine makes for the ring.
 type blockingCall struct {
@@ -17,7 +18,8 @@ type blockingCall struct {
 	mem *uring.Mem // The buffer into which the ring reads the eventfd.
 }
 
-// inGoroutine has a goroutine call do with a descriptor of the lane's file. s completes when do has returned.
+// inGoroutine runs the function do in a new goroutine, and passes it a descriptor of the lane's file. It prepares s as
+// a read of the eventfd, which completes when do has returned.
 func (l *lane) inGoroutine(s *uring.SQE, do func(fd int) unix.Errno) error {
 	t := &blockingCall{}
 	var err error

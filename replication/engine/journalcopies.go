@@ -6,13 +6,16 @@ import (
 	"os"
 )
 
-// journalCopies are two checksummed copies of a RequestJournal's entries about the volumes. They are written one after
-// the other, so one is intact after a kill at any instant, and after damage to the other.
+// journalCopies protects a part of a RequestJournal, the mapped file from which a new engine takes over after its
+// predecessor has died. That part, the guarded entries, says what applications saw of each volume, and which disks may
+// have lost a cache. The file ends with two checksummed copies of it. They are written one after the other, so one is
+// intact after a kill at any instant, and after damage to the other.
 //
-// The copies are at the end of the file. A file of release 0.4 has none, and its entries count as they are. The entries
-// of requests have no copy, because they change too often. A damaged one can at worst fail its own request.
+// All slices point into the mapping, so writing to them changes the file. Release 0.4 wrote no copies, and the entries
+// of such a file are used unchecked. The entries of requests have no copy, because they change too often. A damaged one
+// can at worst fail its own request.
 type journalCopies struct {
-	guarded  [2][]byte // The entries at their usual offsets.
+	guarded  [2][]byte // The guarded entries themselves. The entries of requests lie between the two parts.
 	both     []byte    // Each half has copyMark, the checksum of the entries, and the entries.
 	wereLost bool      // The file had copies, and neither was intact.
 }
@@ -25,7 +28,8 @@ const (
 // copiesSize returns the room that the copies of so many bytes take.
 func copiesSize(guarded int) int { return 2 * (copyHead + guarded) }
 
-// readCopies returns the entries of the first intact copy in a file, or nil.
+// readCopies returns the guarded entries from the first intact copy in a file, or nil. areLost says that the file has
+// copies, and neither is intact.
 func readCopies(f *os.File, guarded int) (notes []byte, areLost bool) {
 	both := make([]byte, copiesSize(guarded))
 	info, err := f.Stat()
@@ -47,8 +51,8 @@ func readCopies(f *os.File, guarded int) (notes []byte, areLost bool) {
 	return nil, areLost
 }
 
-// restore overwrites the entries with those from readCopies. The entries themselves are used only in a file that had no
-// copies.
+// restore overwrites the guarded entries with notes, the result of readCopies, or clears them if both copies were lost.
+// In a file that had no copies the entries stay as they are.
 func (s *journalCopies) restore(notes []byte) {
 	switch {
 	case notes != nil:
@@ -66,6 +70,6 @@ func (s *journalCopies) renew() {
 	for _, one := range [][]byte{s.both[:len(s.both)/2], s.both[len(s.both)/2:]} {
 		copy(one[copyHead+copy(one[copyHead:], s.guarded[0]):], s.guarded[1])
 		binary.LittleEndian.PutUint32(one[len(copyMark):], sum)
-		copy(one, copyMark) // The mark comes last, so that a half-written first copy is ignored.
+		copy(one, copyMark) // The mark comes last, so that a kill during a file's very first renew looks like no copies.
 	}
 }

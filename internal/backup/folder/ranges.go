@@ -15,12 +15,13 @@ import (
 
 var rangeBuffers = sync.Pool{New: func() any { return new([block.PerBatch * block.Size]byte) }}
 
-// ReadRuns is like Read for the blocks of some runs, which ascend and are not adjacent. If take is nil, the blocks are
+// ReadRuns is like Read for the blocks of some runs, which ascend and do not overlap. If take is nil, the blocks are
 // only verified.
 //
-// The first call for a volume verifies all its stored hashes against the backup's checksum, which reads 1/128 of the
-// volume's size. So a block that a layer has lost is not mistaken for zeroes or for older data. Blocks that
-// DifferencesTo has found need no such check.
+// Each block is verified against its stored hash. That alone would miss a block that a layer has lost together with its
+// hash, which would read as zeroes or as older data. So the first call for a volume also verifies all stored hashes
+// against the backup's checksum, which reads 1/128 of the volume's size. That is skipped for the blocks that
+// DifferencesTo, the comparison of two backups, has returned, because it has verified their hashes already.
 func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, take func(*block.Batch) error) error {
 	if len(runs) == 0 || len(runs) > model.MaxRuns {
 		return fmt.Errorf("%d runs of blocks cannot be read at once", len(runs))
@@ -39,14 +40,16 @@ func (r *Reader) ReadRuns(ctx context.Context, volume int, runs []block.Run, tak
 		return errors.Join(take(b), ctx.Err())
 	}}
 	read := func(layers chain) error { return g.read(layers, runs) }
+	// The short path is for runs that DifferencesTo has verified (isProven). The long path verifies the whole chain
+	// first. It also serves as the retry if a concurrent merge of layers may have made the short path fail.
 	if isProven, err := r.withVerifiedRuns(volume, runs, read); isProven && !mayBeMerged(err) {
 		return r.unlessRemoved(err)
 	}
 	return r.withChain(ctx, volume, block.Run{First: runs[0].First, Count: runs[len(runs)-1].End() - runs[0].First}, read)
 }
 
-// Extent returns the first part of a run that is either all zeroes or may have data. Short holes count as data, because
-// a round trip for each would cost more than sending their zeroes.
+// Extent returns the leading part of a run that is of one kind: a hole, which reads as zeroes, or blocks that may have
+// data. Short holes count as data, because a round trip for each would cost more than sending their zeroes.
 func (r *Reader) Extent(ctx context.Context, volume int, run block.Run) (part block.Run, err error) {
 	const shortestHole = block.PerBatch
 	errFound := errors.New("the extent has ended")

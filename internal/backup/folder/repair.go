@@ -17,8 +17,8 @@ import (
 )
 
 // This file implements "urbdadm backup --repair" for a folder whose catalog, the table of contents, is lost or corrupt.
-// Each backup's own folder has enough to list it again: a record (state.json), and the heads, which are empty qcow2
-// images that name the layers with the blocks.
+// Each backup has a subfolder with enough to list it again: a record (state.json), and the heads, which are empty qcow2
+// images that name the layers with the blocks. The field Folder of a record is no path, but the ID of the catalog.
 
 // asideDir begins the name of the folder that receives the corrupt catalog, and all files that a repair cannot list. So
 // a repair deletes nothing.
@@ -39,6 +39,7 @@ func repair(dir *confined.Dir, resource string) error {
 	c, err := readCatalog(dir)
 	if err == nil {
 		err = c.checkAgainst(dir)
+		// If the successor of the newest listed backup has a subfolder, the catalog is out of date.
 		if next, _ := c.unlistedNext(dir); next != nil {
 			err = model.ErrDamaged
 		}
@@ -55,7 +56,8 @@ func repair(dir *confined.Dir, resource string) error {
 	if err := c.check(); err != nil {
 		return damaged("%v. Choose another folder for new backups; qemu-img can read the backups in this one", err)
 	}
-	// The lost retention policy may have been a different one, so the backups that this one would delete are pinned.
+	// The lost retention policy may have kept more than the one that was recovered, so the backups that the recovered
+	// policy would delete are pinned. If no policy was recovered, all backups are pinned.
 	kept := c.Retention.Kept(c.Backups)
 	for _, s := range c.Backups {
 		if !isRetentionKnown || !kept[s.Number] {
@@ -73,6 +75,8 @@ func repair(dir *confined.Dir, resource string) error {
 	return c.write(dir)
 }
 
+// rebuild returns a new catalog that lists each backup whose files open. The retention policy is known if the newest
+// backup still has its record.
 func rebuild(dir *confined.Dir, resource string) (c *catalog, isRetentionKnown bool, _ error) {
 	names, err := dir.List(".")
 	if err != nil {
@@ -88,6 +92,7 @@ func rebuild(dir *confined.Dir, resource string) (c *catalog, isRetentionKnown b
 	}
 	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.Backup.Number, b.Backup.Number) })
 	records = slices.CompactFunc(records, func(a, b record) bool { return a.Backup.Number == b.Backup.Number })
+	// The catalog counts as checked against the files (IsTrusted), and new backups are verified by reading them back.
 	c = &catalog{Format: plainFormat, ID: rand.Text(), Retention: model.DefaultRetention, IsTrusted: true, ReadBack: readBack{IsOn: true}}
 	for _, r := range records {
 		if err := c.adopt(dir, r.Backup, r.Folder == ""); err != nil && !isDamage(err) {
@@ -100,7 +105,8 @@ func rebuild(dir *confined.Dir, resource string) (c *catalog, isRetentionKnown b
 	return c, isRetentionKnown, nil
 }
 
-// recordOf reads the record in a folder. If there is none, it makes one from the name and the heads, with no Folder and no sums.
+// recordOf reads the record in a backup's subfolder. If the record is missing or corrupt, recordOf makes one from the
+// subfolder's name and the heads. Such a record has no checksums, and the caller recognises it by its empty Folder.
 func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 	files, err := dir.List(name)
 	if err != nil {
@@ -134,7 +140,8 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 	return r, nil
 }
 
-// adopt lists a backup and its layers, if all of them open. The layers get no stamp, so the next backup reads them.
+// adopt lists a backup and its layers, if all of them open. The layers get no stamp, the note of how their files looked
+// when they were last known to be intact. The next backup therefore verifies them.
 func (c *catalog) adopt(dir *confined.Dir, s model.Backup, needsChecksums bool) error {
 	var found []layer
 	for i := range s.Volumes {
@@ -178,7 +185,8 @@ func (c chain) sum() (sum block.Hash, err error) {
 	return sum, err
 }
 
-// setAside moves all that a sweep would remove, and the old catalog.
+// setAside moves the old catalog, and all files that the new one does not list, into a new subfolder. The cleanup of
+// the next backup (sweep) would delete them otherwise.
 func (c *catalog) setAside(dir *confined.Dir) error {
 	aside := asideDir + "-" + rand.Text()[:6]
 	if err := errors.Join(dir.Mkdir(aside), dir.Mkdir(aside+"/"+layersDir)); err != nil {

@@ -15,7 +15,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has --copy-out and --accept, which are for blocks of which no disk has a good copy.
+// This file has --copy-out and --accept, which are for blocks of which no disk has a good copy. --copy-out writes each
+// disk's copy into a file, and --accept declares this node's copy good although it fails its checksum. Both reach the
+// daemon through package view.
 
 func (c *command) salvage(mode string) int {
 	offset, length, err := c.readRange(mode)
@@ -80,7 +82,7 @@ func (c *command) copyOut(ctx context.Context, b salvage.Blocks) int {
 	}
 	fmt.Fprintf(c.Out, "These files have %s, as each UpToDate disk in reach has them:\n", describe(b))
 	for _, f := range files {
-		verb.NoteCopy(c.Err, b.Resource, f.Path)
+		verb.NoteCopy(c.Err, b.Resource, f.Path) // "urbdadm destroy" has to know of files with the resource's data.
 		fmt.Fprintf(c.Out, "  %s is the copy of %s. Blocks that fail their checksums: %d.", f.Path, f.Node, f.Corrupt)
 		if f.Unreadable > 0 {
 			fmt.Fprintf(c.Out, " Blocks with zeroes in place of bad sectors: %d.", f.Unreadable)
@@ -121,7 +123,8 @@ func (c *command) accept(ctx context.Context, b salvage.Blocks) int {
 	return 0
 }
 
-// confirmAccepting asks only a person.
+// confirmAccepting asks for confirmation if a person has typed the command at a terminal. In a script, and with --yes,
+// it returns true without asking.
 func (c *command) confirmAccepting(ctx context.Context, b salvage.Blocks) bool {
 	if c.Has("yes") || !terminal.Is(c.Err) || !terminal.Typed(c.In) {
 		return true

@@ -26,13 +26,14 @@ type Mark struct {
 	next   string
 }
 
-// The three weights.
+// These are the three weights. They say whether a line enters the Book, the daemon's list of recent warnings and errors
+// that "urbdadm health" reads, and whether it changes the health level (ok, warning or critical).
 var (
-	// Shown is for a problem that health already shows from the daemon's state, for as long as it lasts. The line makes
-	// no entry in the Book.
+	// Shown makes no entry in the Book. It is for a problem that health detects from the daemon's state, and so reports
+	// for exactly as long as the problem lasts.
 	Shown = Mark{weight: "shown"}
-	// Note is listed, but does not affect the level: no copy and no service is at risk, or health detects the remaining
-	// problem itself.
+	// Note makes an entry that health lists, but that does not change the health level. It is for an event that
+	// endangers no data and no service, or whose lasting consequence health detects by itself.
 	Note = Mark{weight: "note"}
 	// Finding counts against the health of the resource for ErrorWindow.
 	Finding = Mark{weight: "finding"}

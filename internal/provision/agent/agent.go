@@ -36,7 +36,7 @@ const startTimeout = time.Minute
 // agent does the steps of one run on one node.
 type agent struct {
 	self        string           // the path of urbdadm
-	confinement *Confinement     // It is nil for an administrator's run.
+	confinement *Confinement     // It limits a program, such as the CSI controller, to one resource. It is nil for an administrator.
 	job         protocol.Request // The request of the survey.
 	survey      *protocol.Survey
 	ports       []int // of the other resources in the configuration
@@ -50,7 +50,8 @@ type agent struct {
 	targets  []restore.VolumeTarget
 }
 
-// Handler returns the agent's handler for the requests of this package. only may be nil.
+// Handler returns the agent's handler for the requests of this package. With a nil Confinement, the caller may work on
+// any resource.
 func Handler(only *Confinement) remote.Handler { return remote.Handle((&agent{confinement: only}).do) }
 
 func (a *agent) do(_ release.Level, q *protocol.Request, r *protocol.Reply) (err error) {
@@ -77,6 +78,7 @@ func (a *agent) do(_ release.Level, q *protocol.Request, r *protocol.Reply) (err
 	case q.Step == protocol.StepPorts:
 		r.Ports = a.takenPorts(q.Port)
 	case q.Step == protocol.StepConfigure:
+		// Nothing is written if the resource is configured already, and the main file includes its file.
 		if a.survey.Existing == "" || a.survey.Include != "" {
 			err = a.writeConfig([]byte(q.Config))
 		}
@@ -101,8 +103,9 @@ func (a *agent) do(_ release.Level, q *protocol.Request, r *protocol.Reply) (err
 	return err
 }
 
-// makeMeta writes the meta data, unless an earlier run or step has. If the disk is to be zeroed first, it returns early with
-// the bytes that are left, and keeps the disks claimed for the next step.
+// makeMeta writes the meta data, unless an earlier run or step has, which it recognises by their device UUID (Stamp).
+// If the disk is to be zeroed first, it returns early with the bytes that are left, and keeps the disks claimed for the
+// next step.
 func (a *agent) makeMeta(q *protocol.Request) (left uint64, err error) {
 	s := a.survey
 	if s.Disk == nil || s.MetaDevice().Stamp == q.Stamp {
@@ -120,9 +123,12 @@ func (a *agent) makeMeta(q *protocol.Request) (left uint64, err error) {
 	}
 	defer a.claimed.close()
 	dev, shape := a.claimed.metaDevice(a.job.Slots)
+	// q.Spare is the part of the disk beyond the volume, which the daemon zeroes before the volume may grow there. That
+	// is needless on disks that the caller, as the CSI driver does, has created full of zeroes.
 	if a.getsZeroedDisks() {
 		q.Spare = protocol.SpareRoom{}
 	}
+	// The bitmap is made as coarse as it takes to leave q.Need bytes for the volume.
 	if err := createMeta(dev, protocol.FitShape(shape, q.Need), q.Stamp, q.Checksums, q.Spare); err != nil {
 		return 0, fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
@@ -174,7 +180,7 @@ func enableAndStart(units ...string) error {
 
 // startDaemon starts the urbd that lies beside urbdadm, in a session of its own.
 func (a *agent) startDaemon() error {
-	if a.confinement != nil { // It would live and end with the container of whoever has started this agent.
+	if a.confinement != nil { // A daemon started here would run in the caller's container, and end with it.
 		return errors.New("urbd does not run on this node. Run it there first")
 	}
 	log, err := os.OpenFile(protocol.DaemonLog, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
@@ -251,7 +257,7 @@ func (a *agent) awaitPeers() error {
 			return nil
 		}
 		if c := r.Connections[missing]; time.Now().After(deadline) {
-			if c.Net.Witness != "" { // The daemon's words have its address. It does not use the port of the plan.
+			if c.Net.Witness != "" { // A witness does not use the plan's port, and Stats.Why names its address.
 				return fmt.Errorf("the witness is not connected after %v. %s\nMake the firewalls let that link through", protocol.ConnectTimeout, c.Stats.Why)
 			}
 			return fmt.Errorf("%s is not connected after %v. %s\nMake the firewalls let the nodes reach each other at the TCP port of the plan", c.Net.Name, protocol.ConnectTimeout, c.Stats.Why)
@@ -266,7 +272,7 @@ func (a *agent) promote(areAllZero bool) (socket string, err error) {
 	if err != nil {
 		return "", err
 	}
-	// The first volume goes last, because a later run checks only that one.
+	// A repeated init looks only at the first volume to see whether this step is done, so that volume is handled last.
 	for _, d := range slices.Backward(r.Devices) {
 		if areAllZero && d.Info.DiskState == genl.UpToDate {
 			continue

@@ -15,12 +15,20 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file handles the data of a resource that a node has outside its disks: saved blocks, backups and state files.
+// This file handles the leftovers of a resource: the files that a node has of it apart from its disks. They matter when
+// the resource is destroyed or renamed, or loses a volume or a node.
+//
+// Saved blocks are the old contents that a scrub or a resync has put aside before it overwrote them. Copies are files
+// into which a command has written blocks for the user, as --copy-out does. The other leftovers are backups, including
+// the far copy that is repeated at short intervals, and state files.
 
+// leftovers lists this node's files with data of the resource. A copy that somebody has changed or replaced since it
+// was made is the user's own, and is listed separately.
 func (a *agent) leftovers() *protocol.Leftovers {
 	name, roots := a.job.Resource, statefile.Usual()
 	l := &protocol.Leftovers{Backups: roots.BackupFolders(name)}
-	if h, _, _ := farcopy.DestinationOf(name); h != nil && h.Location != "" && !slices.Contains(l.Backups, h.Location) { // health reports a damaged file.
+	// The error is dropped, because "urbdadm health" already reports a damaged settings file.
+	if h, _, _ := farcopy.DestinationOf(name); h != nil && h.Location != "" && !slices.Contains(l.Backups, h.Location) {
 		l.Backups = append(l.Backups, h.Location)
 	}
 	for _, f := range roots.SavedBlocks(name) {
@@ -46,7 +54,7 @@ func (a *agent) eraseBlocks(wipe bool) (*protocol.Leftovers, error) {
 }
 
 // followRename takes over the state files of a resource that was renamed in the configuration, and has not been up
-// since. They stay if the former name has other volumes too.
+// since. If the former name has a minor that h lacks, that resource still exists, and keeps its files.
 func (a *agent) followRename(former string, h *protocol.Host) error {
 	for _, minor := range knowndisks.Open(folders.VarLib).Minors(former) {
 		if !slices.ContainsFunc(h.Volumes, func(v protocol.Volume) bool { return v.Minor == int(minor) }) {
@@ -79,7 +87,7 @@ func (a *agent) forgetFormerVolumes() error {
 // removeNotifySettings removes the settings of "urbdadm notify" from a machine that leaves its last resource, because
 // their URL may have a token.
 func (a *agent) removeNotifySettings() (notes []string, _ error) {
-	if a.confinement != nil || !notifyfile.Exists() {
+	if a.confinement != nil || !notifyfile.Exists() { // An agent that is confined to one resource leaves the machine's settings alone.
 		return nil, nil
 	}
 	conf, err := loadConfig()

@@ -14,10 +14,15 @@ import (
 	"github.com/urbd/urbd/internal/provision/protocol"
 )
 
-// This file has the daemons zero the space by which a volume is to grow, ahead of the resize. A resize would wait for
-// the zeroing too, but a service may have to be stopped for the whole resize.
+// This file zeroes the space by which "urbdadm apply" is going to grow a volume. The resize itself would wait for the
+// zeroing too, but a service may have to be stopped for the whole resize. Zeroing beforehand keeps that outage short.
+//
+// The room of a disk is the size that the volume could have on it, and spare room is the part that the volume does not
+// use yet. A daemon zeroes the space that a disk gains. It does not zero spare room that the disk already offers, which
+// may hold old data, so the plan warns of that.
 
-// keptDisks returns the nodes whose present disks grow with the volume.
+// keptDisks returns the nodes whose present disks grow with the volume. It leaves out the nodes that have no disk
+// attached, are to have none, or get a new one.
 func (c *change) keptDisks() []*nodeset.Node {
 	return slices.DeleteFunc(c.Reached(), func(p *nodeset.Node) bool {
 		t := c.targets[p.NodeName]
@@ -45,11 +50,13 @@ func (c *change) newSpaceDetails(source string) []string {
 	return lines
 }
 
-// unzeroedRoom returns how much of the new space some disks offer without zeroing it, and the names of their nodes.
+// unzeroedRoom returns how many bytes at the start of the new space are spare room that will not be zeroed, and the
+// names of the nodes whose disks have such room.
 func (c *change) unzeroedRoom(disks []*nodeset.Node) (bytes uint64, holders []string) {
 	size := c.sizeOf(c.volumes[0])
 	for _, p := range disks {
 		facts := &p.State.Devices[0].Facts
+		// UnzeroedEnd is the sector at which that spare room ends. c.room() is the new size in bytes.
 		end := min(cmp.Or(facts.UnzeroedEnd, facts.Room)<<9, c.room()) // A daemon of 0.6 tells only its room.
 		if end > size {
 			bytes, holders = max(bytes, end-size), append(holders, p.NodeName)
@@ -58,10 +65,11 @@ func (c *change) unzeroedRoom(disks []*nodeset.Node) (bytes uint64, holders []st
 	return bytes, holders
 }
 
-// zeroNewSpace returns when the disks of some nodes have zeroed their new space. They work in parallel.
+// zeroNewSpace returns when the disks of all the given nodes have zeroed their new space. They work in parallel.
 func (c *change) zeroNewSpace(nodes []*nodeset.Node) error {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(p *nodeset.Node) bool { return p.State == nil })
 	began := time.Now()
+	// The first progress line comes after a second, and then one in each ReportPeriod. The polls slow down over time.
 	for reported := began.Add(time.Second - provision.ReportPeriod); ; time.Sleep(min(protocol.PollPeriod+time.Since(began)/10, 2*time.Second)) {
 		progress, errs := make([]string, len(nodes)), make([]error, len(nodes))
 		var round sync.WaitGroup

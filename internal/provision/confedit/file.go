@@ -7,11 +7,12 @@ import (
 	"github.com/urbd/urbd/internal/textfile"
 )
 
-// A File is the content of a configuration file as it is stored, and the name of the resource in it that is to be changed.
-// An edit keeps its encoding, its byte-order mark and all bytes that it is not about.
+// A File is a configuration file, and the name of the resource in it that is to be changed. Text has the bytes as they
+// are stored, in any encoding. Edits preserve the file's encoding, its byte-order mark and all bytes outside the edited
+// part.
 type File struct{ Text, Resource string }
 
-// decoded is a File with its text in place of its stored bytes.
+// decoded is a File whose Text has been decoded to UTF-8.
 type decoded File
 
 func (f File) decode() decoded {
@@ -51,8 +52,9 @@ func (f File) Without() (string, error) {
 	return rest.Text, err
 }
 
-// CopyInto returns the content of another node's file with the resource as f has it. That is all of f, unless one of the
-// two files has more than the resource. other is empty for a node that has no file yet.
+// CopyInto copies the resource from f into another node's file, and returns the new content of that file. other is its
+// present content, which is empty if the node has no file yet. If neither file has anything but the resource, the
+// result is an exact copy of f. Otherwise only the resource's section is copied.
 func (f File) CopyInto(other string) (string, error) {
 	target := File{other, f.Resource}
 	ours, theirs := f.decode(), target.decode()

@@ -12,9 +12,12 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file has the checks by which "urbdadm init" refuses a disk before it changes anything: the disk is in use, holds
-// data that were not given up, is too small, or has sectors that are too large. A member is a node with the facts that
-// its agent has reported. The "kept" node is the one that --keep-data names.
+// This file has the checks by which "urbdadm init" refuses a disk before it changes anything: something else uses the
+// disk, or it holds data that were not given up, is too small, or has sectors that are too large. A member is a node
+// with the facts that its agent has reported. The "kept" node is the one that --keep-data names.
+//
+// init can be run again after an interruption. A member is prepared if an earlier run has made its meta data. It is
+// inUse if its disk also has data of this very resource by now, and such a disk is not checked again.
 
 // checkDisks returns every reason for which the plan would lose data or fail.
 func (p *plan) checkDisks() error {
@@ -82,7 +85,7 @@ func (p *plan) checkRoom(m *member) error {
 		return fmt.Errorf("%s has only %d KiB, which leaves no room for data beside the meta data. Make it larger, or choose another disk", n.Disk, m.Disk.Size>>10)
 	}
 	if p.restore != nil {
-		return p.checkStoredRoom(m)
+		return p.checkStoredRoom(m) // The disk has to take a volume of a backup.
 	}
 	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
 	if at < 0 {
@@ -106,7 +109,7 @@ func (p *plan) checkRoom(m *member) error {
 	}
 }
 
-// keptBytes returns how much of its disk the data take that shall stay, or 0 if none shall.
+// keptBytes returns the size of the data that --keep-data preserves, or 0 if there are none.
 func (p *plan) keptBytes() uint64 {
 	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
 	if at < 0 || p.members[at].Disk.Content == "" {
@@ -120,8 +123,9 @@ func (p *plan) keptBytes() uint64 {
 	return need
 }
 
-// checkSector refuses a disk whose sectors are too large for the data that shall stay. The volume gets the largest sector
-// of all its disks. Data that do not say what they need, such as a partition table, need the sectors that they have now.
+// checkSector refuses a disk whose sectors are too large for the data that shall stay. The volume gets the largest
+// sector of all its disks. For some data, such as a partition table, the largest sector that they can be used on is not
+// known. The limit is then the sector size of the disk that has them now.
 func (p *plan) checkSector(m *member) error {
 	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
 	if at < 0 {
@@ -139,7 +143,7 @@ func (p *plan) checkSector(m *member) error {
 // usable returns the bytes that the disk of m has for data.
 func (p *plan) usable(m *member) uint64 { return p.usableAt(m, m.Disk.Size) }
 
-// capacity returns how many of the usable bytes the checksums leave to the volume.
+// capacity returns the bytes that the disk of m has for the volume: the usable bytes without the space for checksums.
 func (p *plan) capacity(m *member) uint64 {
 	return cmp.Or(p.checksumsOf(m).DataCapacity(p.shapeAt(m.Disk.Size)), p.usable(m))
 }
@@ -151,7 +155,8 @@ func (p *plan) usableAt(m *member, size uint64) uint64 {
 	return protocol.DataCapacity(p.shapeAt(size))
 }
 
-// shapeAt returns the shape of internal meta data on a disk of size bytes.
+// shapeAt returns the shape, that is the layout parameters, of internal meta data on a disk of size bytes. For a
+// restore, the bitmap is made as coarse as it takes to leave room for the backup's volume.
 func (p *plan) shapeAt(size uint64) md.Shape {
 	return protocol.FitShape(md.DefaultShape(md.Internal, size, p.spec.Slots()), uint64(p.stored.Size))
 }
@@ -159,7 +164,9 @@ func (p *plan) shapeAt(size uint64) md.Shape {
 // growthFor returns by how many bytes the disk of m has to grow to hold need bytes of data.
 // A larger disk has a larger bitmap, too.
 func (p *plan) growthFor(m *member, need uint64) (growth uint64) {
-	for range 64 { // Each round leaves a thousandth; the limit is for sizes that no layout has.
+	// The larger bitmap takes about a thousandth of each growth, so a few rounds are enough. The bound ends the loop if
+	// need is more than any layout can hold.
+	for range 64 {
 		usable := p.usableAt(m, m.Disk.Size+growth)
 		if usable >= need {
 			break

@@ -12,18 +12,25 @@ import (
 	"github.com/urbd/urbd/internal/statefile"
 )
 
-// This file has what the command does with the blocks that the resync after a crash has saved.
+// This file implements "urbdadm scrub --bring-back", and the saved blocks' part of --list-saved. The resync after a
+// crash may overwrite a good block with a corrupt one, so its target first saves both copies of each block that would
+// change.
+//
+// Package rescued stores those blocks, in the file format of package scrubbed. In such a file the Winner is the copy of
+// the resync's source, and the only one of the Losers is this node's old copy. --bring-back writes the old copy to all
+// disks. With --keep and another node's name it is reversed, and writes the source's copy again.
 
 func (c *scrubCall) rescuedDir() string { return statefile.Resyncs.Path(folders.VarLib, c.res.Name) }
 
-// blockToBringBack finds the last saved copy of the block that --bring-back names. keep is the node behind --keep, or nil.
+// blockToBringBack finds the last saved copy of the block that --bring-back names, and returns the options of the scrub
+// that restores it. Their field Undo names the resync that has saved it. keep is the node-id that --keep names, or nil.
 func (c *scrubCall) blockToBringBack(keep *uint8) (o control.ScrubOptions, _ error) {
 	position, err := c.positionFromOption("bring-back")
 	if err != nil {
 		return o, err
 	}
 	position.Offset -= position.Offset % blockBytes
-	_, id, err := rescued.Find(c.rescuedDir(), 0, *position)
+	_, id, err := rescued.Find(c.rescuedDir(), 0, *position) // The ID 0 searches all resyncs.
 	if errors.Is(err, rescued.ErrNotSaved) {
 		return o, fmt.Errorf("no resync has saved the block %s on this node. Run the command on the node whose 'urbdadm scrub %s --list-saved --verbose' lists it",
 			c.describePosition(*position), c.res.Name)
@@ -41,7 +48,8 @@ func (c *scrubCall) commandToBringBack(b control.ScrubBringBack) string {
 	return line
 }
 
-// anotherNode names a node for --keep. A file does not say which node was the source, so any other one stands for it.
+// anotherNode returns a name for --keep that selects the source's copy. The saved file does not say which node was the
+// source, so --keep accepts any node other than the one that has saved the block.
 func (c *scrubCall) anotherNode(than uint8) string {
 	for _, k := range c.res.Connections {
 		if k.PeerNodeID != uint32(than) {

@@ -14,17 +14,23 @@ import (
 
 // This file has both ends of the handshake in which a server and a witness authenticate each other. The callers set the
 // deadlines.
+//
+// A server is a node with a disk, and is the client in this handshake. A site is a tenant of the witness, and has a
+// secret token. A link is one server's connection for one resource, and its ID names the site, the resource and the
+// server. The server has only the link's key, which the witness derives from the token and the ID. The server sends the
+// ID in clear, and both then prove that they have the key. The TLS runs in user space, although its package is ktls.
 
 const (
 	magic = "urbdwit1"
 
-	// CallMagic is all that a witness sends first when it dials a server.
+	// CallMagic is what a witness sends when it dials a server. The usual handshake follows, which the server begins.
 	CallMagic = "urbdcall"
 
 	purpose = "witness link"
 )
 
-// HandshakeTimeout is how long a connection may take from its start to the Welcome. TCP can repeat several packets in that time.
+// HandshakeTimeout is how long a connection may take from its start to the Welcome. It leaves TCP the time for several
+// retransmissions.
 const HandshakeTimeout = 10 * time.Second
 
 // These are the values of the witness's first byte.
@@ -50,7 +56,7 @@ const maxHandshakeBytes = 4 << 10
 type unauthenticated struct {
 	net.Conn
 	left          int           // The bytes that may still be read.
-	proved        *bufio.Reader // Nil until the handshake has succeeded. It reads a record's header and body with one system call.
+	proved        *bufio.Reader // Nil until the handshake has succeeded. It saves a system call for each TLS record.
 	awaitsVerdict bool          // The witness's first byte has not been read.
 }
 
@@ -96,6 +102,7 @@ func (c *unauthenticated) prove(k Key, isWitness bool, wrongKey error) (net.Conn
 		return nil, wrongKey
 	}
 	c.proved = bufio.NewReaderSize(c.Conn, 1024)
+	// Lost packets are retransmitted without exponential backoff, so that a short outage makes no ping time out.
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
 			_ = raw.Control(func(fd uintptr) { tcpstate.RepeatSteadily(int(fd)) }) // It fails only for a closed socket.

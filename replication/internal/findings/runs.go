@@ -9,19 +9,22 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file has the sorted sector ranges in which a List keeps the differences that a verify has found between our disk
-// and the peers' disks. Each range has two sets of peers. It is found toward the peers whose disk differs there. It is
-// kept toward the peers for which the resync after a crash may skip it, because our disk has not been written there
-// since the verify. The package comment has the rules.
+// This file has the sorted sector ranges of a List, which remembers where a verify has found our disk to differ from a
+// peer's. Nobody knows which version of such a block is right, so the resync after a crash must not overwrite either
+// one.
+//
+// Each range has two sets of peers. found has the peers whose disk differs there. kept has the peers that lack none of
+// our writes there, so that a resync with them can safely skip the range. A range can be kept without being found: when
+// two other disks differ, our copy must not be resynchronised over theirs either. The package comment has the rules.
 
-// End lies behind the last sector of every volume.
+// End is greater than the last sector of every volume.
 const End unit.Sector = 1 << 48
 
 // run is a range of sectors for which the same facts hold.
 type run struct {
 	from, end   unit.Sector
 	found, kept nodes.Set
-	flush       uint64 // kept may be stored only when the flush with this number has made the data stable.
+	flush       uint64 // The List numbers the disk's flushes. kept may be stored only after this one has ended.
 }
 
 func (r run) isKept() bool { return r.kept != 0 }
@@ -81,8 +84,8 @@ func (s runs) edited(from, end unit.Sector, edit func(*run)) runs {
 	return slices.Replace(s, first, last, next...)
 }
 
-// reduced returns at most n runs, n > 0, that have every finding of s. It first drops runs that are only kept, and then
-// joins the neighbours that lie closest together. It reuses the memory of s.
+// reduced returns at most n runs, n > 0, that have every finding of s. It first drops runs whose set found is empty,
+// and then joins the neighbours that lie closest together. It reuses the memory of s.
 func (s runs) reduced(n int) runs {
 	excess := len(s) - n
 	s = slices.DeleteFunc(s, func(r run) bool {
@@ -95,7 +98,7 @@ func (s runs) reduced(n int) runs {
 	if excess <= 0 {
 		return s
 	}
-	gaps := make([]int, len(s)-1) // Gap i lies behind run i.
+	gaps := make([]int, len(s)-1) // Gap i lies between the runs i and i+1.
 	for i := range gaps {
 		gaps[i] = i
 	}

@@ -20,8 +20,11 @@ import (
 
 // This file carries out the controller's requests (link.Verb) on a member, which is a node of a volume. Each request
 // brings the volume's record: its definition, with its members, its phase and a generation that rises with each change.
-// The node stores the record beside the disk. In the handlers, v is the record of the request, and c is what the node
-// has now, or nil. Every request may be repeated.
+// The node stores the record beside the disk. Every request may be repeated.
+//
+// In the handlers, v is the record of the request. c is a volume.Copy, which describes all that this node has of the
+// volume: its stored record, its disk and its state. c is nil if the node has nothing. force, in another file, promotes
+// the node with the last disk without quorum, and unforce demotes it again.
 
 // Do carries out a request of the controller. It refuses a request whose record is older than the stored one.
 func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error {
@@ -67,7 +70,7 @@ func (a *Agent) keep(ctx context.Context, v *volume.Volume, c *volume.Copy) erro
 	if v.Phase == volume.Ready && a.isFilling(v.ID) {
 		return fmt.Errorf("%s is still being filled on this node", v.ID)
 	}
-	if c == nil && v.Phase == volume.Creating && v.Group != "" && v.HasDisk(a.Node) {
+	if c == nil && v.Phase == volume.Creating && v.Group != "" && v.HasDisk(a.Node) { // Group is a volume group of LVM.
 		if err := a.checkNew(ctx, v); err != nil {
 			return err
 		}
@@ -107,8 +110,8 @@ func (a *Agent) format(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	return a.writeFirst(ctx, v, func() error { return a.makeFileSystem(ctx, v) })
 }
 
-// rejoin brings up a volume that is still being created, after a reboot. Upkeep brings up only ready volumes, because
-// only the controller knows whether "urbdadm init" has ended.
+// rejoin brings up a volume that is still being created, after a reboot. The agent's background loop, Upkeep, brings up
+// only ready volumes, because only the controller knows whether "urbdadm init" has ended.
 func (a *Agent) rejoin(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
 	if c == nil || !c.IsConfigured || v.Phase != volume.Creating {
 		return fmt.Errorf("%s is not being created on this node", v.ID)
@@ -150,7 +153,8 @@ func (a *Agent) makeFileSystem(ctx context.Context, v *volume.Volume) error {
 	if err != nil {
 		return err
 	}
-	if v.FS == "xfs" { // Discards would only take the disks' blocks away.
+	// Both commands skip mkfs's discard, which would give up the space that is allocated for the disks.
+	if v.FS == "xfs" {
 		return program.Run(ctx, "mkfs.xfs", "-q", "-f", "-K", "-ssize=4096", device)
 	}
 	return program.Run(ctx, "mkfs.ext4", "-q", "-F", "-b4096", "-m0", "-Enodiscard", device)
@@ -164,6 +168,8 @@ func checkCopies(v *volume.Volume) error {
 	}
 	c := describe(&volume.Copy{}, r)
 	for _, m := range v.Members {
+		// IsGood means UpToDate. This node needs such a disk unless it is the tie-breaker, and so does each peer with a
+		// disk.
 		if peer, isPeer := c.Peers[m.Host]; !c.IsGood && !c.IsTieBreaker || isPeer && m.Disk && !peer.IsGood {
 			return fmt.Errorf("the first copy to %s has not ended yet", m.Node)
 		}
@@ -171,7 +177,7 @@ func checkCopies(v *volume.Volume) error {
 	return nil
 }
 
-// trim removes the disk of a node that has become the tie-breaker, a member without a disk.
+// trim removes the disk of a node that has become the tie-breaker, a member without a disk. It is no discard.
 func (a *Agent) trim(ctx context.Context, v *volume.Volume, _ *volume.Copy) error {
 	r, err := running(v.ID)
 	if err != nil {
@@ -212,7 +218,7 @@ func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	if err == nil && c.IsConfigured {
 		err = a.destroy(ctx, v)
 	} else if err == nil && r != nil {
-		err = fmt.Errorf("%s is up without its file. Run 'urbdsetup down %[1]s' on this node", v.ID)
+		err = fmt.Errorf("%s is up without its file. Run 'urbdsetup down %[1]s' on this node", v.ID) // Its configuration file is gone.
 	}
 	if err != nil {
 		return err
@@ -223,8 +229,9 @@ func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) er
 	return removeFile(volume.RecordOf(v.ID))
 }
 
-// destroy removes the resource from this node. When the whole volume is deleted, each member asks the witness to forget
-// it, because a member that is still up registers the resource there again.
+// destroy removes the resource from this node. When the whole volume is deleted, it also asks the witness to forget the
+// resource. Asking once would not do, because any member that is still up registers the resource again. So every member
+// asks, and the last one's request stands.
 func (a *Agent) destroy(ctx context.Context, v *volume.Volume) error {
 	file, err := readConfig(v.ID)
 	if err == nil {
@@ -252,8 +259,9 @@ func dismiss(ctx context.Context, w *confedit.Witness) error {
 	return nil
 }
 
-// Plan connects a run of init or apply on the controller to this node's "urbdadm init-node", for a volume that the node
-// has.
+// Plan serves this node's part of an "urbdadm init" or "urbdadm apply" that runs on the controller. It starts "urbdadm
+// init-node", as ssh would, confines it to the volume, and connects it to the stream. It does nothing if the node does
+// not have the volume.
 func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 	unlock, err := a.locks.Lock(ctx, id)
 	if err != nil {
@@ -266,7 +274,8 @@ func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 	if c == nil {
 		return
 	}
-	// The process gets no context, because the end of the stream ends it between two steps.
+	// A context would kill the process in the middle of a step. Without one, it exits between two steps when the stream
+	// ends.
 	node := exec.Command("urbdadm", remote.Verb, "--only", id+":"+volume.DiskOf(id))
 	node.Stdout, node.Stderr, node.WaitDelay = stream, os.Stderr, time.Second
 	in, err := node.StdinPipe()
@@ -282,7 +291,7 @@ func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
 	}
 }
 
-// countSessions adds more to the number of a volume's runs of init or apply, and returns the new number.
+// countSessions changes the count of a volume's running calls of Plan by the given amount, and returns the new count.
 func (a *Agent) countSessions(id string, more int) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -18,11 +18,14 @@ import (
 )
 
 // This file has CSI's calls on snapshots. They only change the volume's archive, the Secret that lists its snapshots,
-// and archives.go does the work. A snapshot is first "cut", which fixes its content, and is ready when it is stored.
+// and archives.go does the work. A snapshot is first "cut", which fixes its content and its time, and is ready when it
+// is stored in the backup location. A handle is a CSI snapshot id. It may also name a scheduled backup, which is then
+// pinned: kept as a snapshot too, so that it stays while Kubernetes refers to it.
 //
-// The sidecar repeats CreateSnapshot until the snapshot is ready, whatever the error is. But it lets a VolumeSnapshot
-// without an id be deleted only after a final gRPC code, and then never calls DeleteSnapshot. So a final code is
-// returned only when no snapshot is pending, which would otherwise leak.
+// The choice of gRPC codes matters. Kubernetes' snapshot sidecar repeats CreateSnapshot after any error. A user can
+// delete a VolumeSnapshot that has no id yet only after a final code, one which says that nothing is in progress, and
+// the sidecar then never calls DeleteSnapshot. A pending snapshot would leak in that case, so a final code is returned
+// only when none is pending. request.Later gives errors without a code one that is not final.
 
 func snapshotOf(h volume.Handle, s volume.Snapshot) *csi.Snapshot {
 	return &csi.Snapshot{SnapshotId: h.String(), SourceVolumeId: h.Volume, SizeBytes: s.Size, CreationTime: timestamppb.New(s.Cut), ReadyToUse: s.IsReady}
@@ -68,6 +71,8 @@ func (c *Controller) askForSnapshot(ctx context.Context, h volume.Handle) error 
 		} else if c.Location == "" {
 			return errNoLocation
 		}
+		// A repository is disposable if the volume has no scheduled backups. It is emptied with its last snapshot and
+		// volume.
 		a.Snapshots, a.IsDisposable = append(a.Snapshots, volume.Snapshot{Name: h.Name, Size: v.Size}), v.Backup == nil
 		return nil
 	})
@@ -84,7 +89,7 @@ func (c *Controller) awaitCut(ctx, term context.Context, h volume.Handle) (volum
 		switch s := a.Snapshot(h.Name); {
 		case s == nil || s.IsDeleted:
 			return volume.Snapshot{}, status.Error(codes.Aborted, "a snapshot of this name is being deleted")
-		case s.Failure != "" && s.Cut.IsZero(): // Kubernetes has heard of no instant yet, so the next call may begin anew.
+		case s.Failure != "" && s.Cut.IsZero(): // Kubernetes has not been told a creation time, so the next call may start over.
 			if err := c.editArchive(ctx, h.Volume, func(a *volume.Archive) error { a.Drop(h.Name); return nil }); err != nil {
 				return *s, err
 			}
@@ -132,7 +137,7 @@ func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotReques
 func isListed(s volume.Snapshot) bool { return !s.Cut.IsZero() && s.Failure == "" && !s.IsDeleted }
 
 // ListSnapshots describes the snapshots that this cluster has made. Given an id, it finds any backup in the backup
-// location.
+// location, and pins it. This is the only call that the driver gets when a user imports a backup as a VolumeSnapshot.
 func (s Service) ListSnapshots(ctx context.Context, q *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
 	if _, isHandle := volume.ParseHandle(q.StartingToken); q.StartingToken != "" && !isHandle {
 		return nil, status.Errorf(codes.Aborted, "%q is no token of this driver", q.StartingToken)
@@ -155,7 +160,7 @@ func (s Service) ListSnapshots(ctx context.Context, q *csi.ListSnapshotsRequest)
 	return r, nil
 }
 
-// findSnapshots returns the snapshot with an id, if there is one, or with "" all.
+// findSnapshots returns the snapshot with the given id, if there is one. For an empty id it returns all snapshots.
 func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.Snapshot, _ error) {
 	if id == "" {
 		for _, a := range c.cluster.Archives() {
@@ -179,7 +184,8 @@ func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.S
 		return nil, nil
 	}
 	found, err := c.findBackup(ctx, h)
-	if found != nil && !h.IsSnapshot() && a.Version != "" { // Without an archive, this cluster removes no backup of the volume.
+	// Version is empty if the volume has no archive. This cluster then removes none of its backups, and needs no pin.
+	if found != nil && !h.IsSnapshot() && a.Version != "" {
 		err = c.pinBackup(ctx, h, a.Sender)
 	}
 	if found == nil || err != nil {
@@ -188,8 +194,9 @@ func (c *Controller) findSnapshots(ctx context.Context, id string) (all []*csi.S
 	return []*csi.Snapshot{snapshotOf(h, volume.Snapshot{Size: found.Description.Size, Cut: found.Time, IsReady: true})}, nil
 }
 
-// pinBackup makes a snapshot of a backup that the sidecar is about to call ready. The retention policy could remove the
-// backup otherwise, and so could the deletion of the snapshot that it was stored for.
+// pinBackup keeps a backup as a snapshot, before the sidecar reports it as ready to use. Without the pin, the retention
+// policy could remove the backup. A backup that was stored only for a snapshot would also go when that snapshot is
+// deleted. sender is the node that was last asked for a backup of the volume.
 func (c *Controller) pinBackup(ctx context.Context, h volume.Handle, sender string) error {
 	err := c.editArchive(ctx, h.Volume, func(a *volume.Archive) error {
 		if s := a.Snapshot(h.PinName()); s == nil {
@@ -205,7 +212,7 @@ func (c *Controller) pinBackup(ctx context.Context, h volume.Handle, sender stri
 	return err
 }
 
-// checkUnread refuses the deletion of a volume whose snapshot is not stored yet.
+// checkUnread refuses the deletion of a volume that a pending snapshot still has to read.
 func (c *Controller) checkUnread(ctx context.Context, id string) error {
 	a, err := c.cluster.ReadArchive(ctx, id)
 	if err == nil && slices.ContainsFunc(a.Snapshots, func(s volume.Snapshot) bool { return s.IsPending() && !s.IsDeleted }) {

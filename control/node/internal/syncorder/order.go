@@ -25,16 +25,17 @@ type Order struct {
 	done  chan struct{}
 	once  sync.Once
 
-	warnedOfLimit atomic.Bool // The log already says that the limit's file holds no number.
+	warnedOfLimit atomic.Bool // The log already says that limitFile holds no number.
 }
 
 // Config is the configuration of an Order.
 type Config struct {
-	RunDir     string // The folder of the file that overrides MaxResyncs.
+	RunDir     string // The folder of limitFile, in which an administrator can override MaxResyncs.
 	MaxResyncs int    // How many volumes may synchronise at once; 0 means all.
 	Log        zerolog.Logger
 
-	// Tell has the resyncs of a volume wait, or go on. why is CmdResyncAfter or CmdResyncLimit.
+	// Tell pauses the resyncs of a volume if wait is true, and otherwise resumes them. why is CmdResyncAfter or
+	// CmdResyncLimit.
 	Tell func(resource string, d *control.Device, why replication.CmdKind, wait bool)
 }
 
@@ -72,8 +73,9 @@ func (o *Order) run() {
 	}
 }
 
-// apply tells each engine whose state differs from what the options demand. The change in that engine leads to another
-// call of Update, which takes care of the volumes that wait for it.
+// apply pauses or resumes each volume whose state differs from what the options demand. One pass need not settle a
+// chain of volumes that wait for each other: each change in an engine causes another call of Update, and so another
+// pass.
 func (o *Order) apply(tree []control.Resource) {
 	all := volumesOf(tree)
 	for _, x := range all {
@@ -125,7 +127,7 @@ func (o *Order) tell(x volume, why replication.CmdKind, wait bool) {
 	o.cfg.Tell(x.resource.Name, x.device, why, wait)
 }
 
-// anyPeer reports whether is returns true for any peer device of the volume.
+// anyPeer reports whether any peer device of the volume satisfies the predicate.
 func (x volume) anyPeer(is func(*genl.PeerDeviceInfo) bool) bool {
 	for i := range x.resource.Connections {
 		for j := range x.resource.Connections[i].PeerDevices {
