@@ -137,7 +137,7 @@ func (s Service) DeleteSnapshot(ctx context.Context, q *csi.DeleteSnapshotReques
 func isListed(s volume.Snapshot) bool { return !s.Cut.IsZero() && s.Failure == "" && !s.IsDeleted }
 
 // ListSnapshots describes the snapshots that this cluster has made. Given an id, it finds any backup in the backup
-// location, and pins it. This is the only call that the driver gets when a user imports a backup as a VolumeSnapshot.
+// location, and pins it. The sidecar makes this call when a user imports a backup as a VolumeSnapshot.
 func (s Service) ListSnapshots(ctx context.Context, q *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
 	if _, isHandle := volume.ParseHandle(q.StartingToken); q.StartingToken != "" && !isHandle {
 		return nil, status.Errorf(codes.Aborted, "%q is no token of this driver", q.StartingToken)
