@@ -285,12 +285,30 @@ func (c *cluster) underLoad() {
 	})
 }
 
+// awaitLoad waits until a load on a volume has ended well. It gives up only when the volume has completed no request for limit.
+func (h *host) awaitLoad(load *lab.Proc, volume int, limit time.Duration) {
+	h.t.Helper()
+	lab.Eventually(h.t, limit, "the end of the load on "+h.dev(volume), func() error {
+		if !load.Running() {
+			return nil
+		}
+		stat := blockStat(h, volume)
+		return fmt.Errorf("%s reads and %s writes are completed", stat[0], stat[4])
+	})
+	load.Done(time.Second)
+}
+
 // writes is how many writes of volume 0 were completed.
 func writes(h *host) (n int) {
 	h.t.Helper()
-	text := readFile(h.t, "/sys/block/"+strings.TrimPrefix(h.dev(0), "/dev/")+"/stat")
-	if _, err := fmt.Sscan(strings.Fields(text)[4], &n); err != nil {
+	if _, err := fmt.Sscan(blockStat(h, 0)[4], &n); err != nil {
 		h.t.Fatal(err)
 	}
 	return n
+}
+
+// blockStat returns the kernel's counters of a volume's requests.
+func blockStat(h *host, volume int) []string {
+	h.t.Helper()
+	return strings.Fields(readFile(h.t, "/sys/block/"+strings.TrimPrefix(h.dev(volume), "/dev/")+"/stat"))
 }

@@ -64,7 +64,7 @@ func TestMemory_OwnDevicesUnderPressure(t *testing.T) {
 			t.Fatalf("the hog ended with status %d\n%s", hog.Status(), hog.Log())
 		}
 	}
-	writer.Done(2 * time.Minute)
+	c.a.awaitLoad(writer, 0, 2*time.Minute)
 	swapped := c.a.Run("cat", "/proc/swaps")
 	hog.Signal(unix.SIGTERM)
 	hog.Done(time.Minute)

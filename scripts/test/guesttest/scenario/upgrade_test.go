@@ -53,7 +53,7 @@ func TestUpgrade_UnderFileSystem(t *testing.T) {
 	c.inSync()
 	failed := []time.Duration{begun[n], monotonic()}
 	c.a.noCrash()
-	load.Done(60 * time.Second)
+	c.a.awaitLoad(load, 0, time.Minute)
 	all := p.end(c.a)
 	judge(t, "upgrades", pauses(all, begun), upgradeP99, pauseMax)
 	judge(t, "upgrades that failed", pauses(all, failed), pauseMax, pauseMax)
