@@ -123,7 +123,7 @@ test: $(TEST_DEPS) ## what a change has to pass, in 15 minutes (some stages: ONL
 	@go run ./scripts/test/runtests $(ONLY)
 
 .PHONY: test-all
-test-all: $(TEST_DEPS) ## all tests, with the race detector and every guest, in 75 minutes (ONLY too)
+test-all: $(TEST_DEPS) ## all tests, with the race detector and every guest, in 90 minutes (ONLY too)
 	@go run ./scripts/test/runtests all $(ONLY)
 
 SEEDS ?= 100

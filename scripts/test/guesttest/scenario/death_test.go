@@ -44,8 +44,9 @@ func dieUnderFileSystems(t *testing.T, fs string, volumes int) {
 	// The probes never rest: without a rate of its own a resync beside them would crawl.
 	begin := time.Now()
 	c := newPair(t, resource{volumes: volumes, sizeMB: size, modules: []string{fs}, disk: "c-min-rate 40M;"})
-	// A slow or busy emulator cannot keep pauseMax. There a takeover still has to be quicker than setting the pair up was.
-	longestPause := max(pauseMax, time.Since(begin))
+	// A slow or busy emulator cannot keep pauseMax. There a takeover still has to be quicker than setting the pair up was,
+	// and than three times that limit.
+	longestPause := min(max(pauseMax, time.Since(begin)), 3*pauseMax)
 	t.Logf("a pause may last %v", longestPause)
 	c.a.adm("primary", "r0")
 	var loads []*lab.Proc
